@@ -170,8 +170,8 @@ export class TokenCache {
       }
       if ('kind' in token) {
         const expiresMs = token.kind === 'caller' ? token.caller.expiresMs : undefined;
-        const ttlMs = token.kind === 'unavailable' ? unknownMs : tokenTtlMs;
-        this.#keep(secret, { resolution: token, untilMs: atMs + ttlMs, expiresMs });
+        if (token.kind === 'unavailable') this.#tokens.delete(keyOf(secret));
+        else this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs });
         return token;
       }
       const { resolution, untilMs, madeOf = [] } = await this.#callerOf(secret, token);
@@ -220,7 +220,7 @@ export class TokenCache {
     const held = this.#tokens.get(keyOf(secret));
     const keeps = downPolicy === 'extend-cache' || downPolicy === 'async-cache';
     if (keeps && held !== undefined) {
-      this.#keep(secret, { ...held, untilMs: monoMs() + tokenTtlMs });
+      if (held.resolution.kind === 'caller') this.#keep(secret, { ...held, untilMs: monoMs() + tokenTtlMs });
       return held.resolution;
     }
     if (keeps) return { kind: 'unavailable', message: errorText(error) };

@@ -16,7 +16,7 @@ export type AskRemote = (
   clientIp?: string,
 ) => Promise<{ readonly status: number; readonly body: string | Uint8Array } | undefined>;
 
-/** How long an answer is reused, so that a burst of equal questions costs one request. Guess. */
+/** How long an answer is reused, so that a burst of equal questions costs one request. Guess. A failure is never reused. */
 const keptMsMax = 1000;
 const keptMax = 10_000;
 
@@ -49,6 +49,9 @@ export class RemoteCatalogs {
       () => undefined,
     );
     this.#kept.set(key, { atMs: this.#monoMs(), entries });
+    void entries.then((found) => {
+      if (found === undefined && this.#kept.get(key)?.entries === entries) this.#kept.delete(key);
+    });
     return entries;
   }
 }

@@ -36,7 +36,10 @@ export function keptAgentSettings(consul: Pick<Consul, 'ask'>): () => Promise<Ag
   let last: { readonly settings: Promise<AgentSettings>; readonly atMs: number } | undefined;
   return () => {
     const atMs = performance.now();
-    if (last === undefined || atMs - last.atMs > keptMs) last = { settings: readAgentSettings(consul), atMs };
+    if (last === undefined || atMs - last.atMs > keptMs) {
+      last = { settings: readAgentSettings(consul), atMs };
+      last.settings.catch(() => (last = undefined));
+    }
     return last.settings;
   };
 }

@@ -85,6 +85,8 @@ export class SourceDatacenters {
       const names = requests.decode(decodeNames(bodyText(answer)), path);
       this.#known = names.filter((name) => name !== this.#gateway.datacenter);
     } catch (error) {
+      // Without a list, no other datacenter would be found until the next reading.
+      if (this.#known === undefined) this.#readMs = -Infinity;
       if (!(error instanceof ConnectionError)) throw error;
     }
     return this.#known ?? [];

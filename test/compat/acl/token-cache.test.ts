@@ -1,7 +1,7 @@
 import { beforeEach, expect, test } from '@jest/globals';
 import type { Resolution } from '../../../compat/acl/access-control.ts';
 import type { DownPolicy } from '../../../compat/acl/acl-settings.ts';
-import { TokenCache, type TokenStore } from '../../../compat/acl/token-cache.ts';
+import { TokenCache, type TokenCacheOptions, type TokenStore } from '../../../compat/acl/token-cache.ts';
 import type { Grants, PolicyRecord, TokenRecord } from '../../../compat/acl/token-record.ts';
 
 const plain: TokenRecord = {
@@ -41,9 +41,9 @@ const reader: TokenStore = {
   keyListPolicy: () => Promise.resolve(store.keyListPolicy),
 };
 
-function cacheWith(downPolicy: DownPolicy): TokenCache {
+function cacheWith(downPolicy: DownPolicy, from: TokenCacheOptions['store'] = reader): TokenCache {
   return new TokenCache({
-    store: reader,
+    store: from,
     datacenter: 'dc1',
     defaultPolicy: 'deny',
     keyListPolicy: false,
@@ -144,6 +144,38 @@ test('a token that was never seen is not refused while the store is silent: nobo
   store.isDown = true;
   const resolution = await cacheWith('extend-cache').resolve('s1');
   expect(resolution).toEqual({ kind: 'unavailable', message: 'no route to the source' });
+});
+
+test.each<DownPolicy>(['extend-cache', 'async-cache'])(
+  'with %s, a store that could not tell rights is asked again at once, and the old rights are gone',
+  async (downPolicy) => {
+    let told: Resolution | undefined;
+    const token: TokenCacheOptions['store']['token'] = async (secret) => told ?? reader.token(secret);
+    const cache = cacheWith(downPolicy, { ...reader, token });
+    expect(mayRead(await cache.resolve('s1'))).toBe(true);
+    nowMs += 60_000;
+    told = { kind: 'unavailable', message: 'beyond acl.max_stale' };
+    await cache.resolve('s1');
+    await new Promise(setImmediate);
+    [told, store.isDown] = [undefined, true];
+    expect((await cache.resolve('s1')).kind).toBe('unavailable');
+    store.isDown = false;
+    expect(mayRead(await cache.resolve('s1'))).toBe(true);
+  },
+);
+
+test('an outage of the store does not prolong the refusal of a token that was created meanwhile', async () => {
+  const cache = cacheWith('extend-cache');
+  expect((await cache.resolve('new')).kind).toBe('refused');
+  nowMs += 2000;
+  store.isDown = true;
+  expect((await cache.resolve('new')).kind).toBe('refused');
+  store.isDown = false;
+  store.tokens.set('new', plain);
+  // The first request after an outage does not wait for the store.
+  await cache.resolve('new');
+  await new Promise(setImmediate);
+  expect(mayRead(await cache.resolve('new'))).toBe(true);
 });
 
 test('a policy that cannot be read withholds all rights: it may be the one that denies', async () => {

@@ -73,12 +73,19 @@ describe('a remote catalog that does not answer properly', () => {
     ['an error', () => Promise.resolve({ status: 500, body: 'No cluster leader' })],
     ['no JSON', () => Promise.resolve({ status: 200, body: '<html>' })],
     ['a failed request', () => Promise.reject(new Error('gone'))],
-  ])('%s gives SERVFAIL, not NXDOMAIN', async (_, remote) => {
-    const server = await serve(new CatalogFixture(), defaultDnsConfig, { remote: () => remote });
-    const port = server.ports[0] as number;
-    const { packet } = await ask({ name: 'web.service.consul', type: 'A', port });
-    expect(packet.rcode).toBe('SERVFAIL');
+  ])('%s gives SERVFAIL, not NXDOMAIN, and the next question asks again', async (_, failing) => {
+    let remote = failing;
+    const options = { remote: () => remote, monoMs: () => 0 };
+    const server = await serve(new CatalogFixture(), defaultDnsConfig, options);
+    const question = { name: 'web.service.consul', type: 'A', port: server.ports[0] as number };
+    const codes = [(await ask(question)).packet.rcode];
+    remote = () => Promise.resolve({ status: 200, body: '[]' });
+    codes.push((await ask(question)).packet.rcode);
+    // A success is reused.
+    remote = failing;
+    codes.push((await ask(question)).packet.rcode);
     await server.close();
+    expect(codes).toEqual(['SERVFAIL', 'NXDOMAIN', 'NXDOMAIN']);
   });
 
   test('malformed entries are ignored', async () => {

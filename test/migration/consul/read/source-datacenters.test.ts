@@ -6,7 +6,7 @@ import { consulOver, LiveGateway, sourceSettings } from '../../../support/live-g
 import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
 
 describeRealConsul('the datacenters of a federated Consul', () => {
-  test("another one's catalog is read through Consul, and an unknown one's is empty", async () => {
+  test("another one's catalog is read through Consul, also right after an outage, and an unknown one's is empty", async () => {
     const [own, other] = await Promise.all([
       startRealConsul(),
       startRealConsul({ config: { datacenter: 'dc2' } }),
@@ -15,9 +15,12 @@ describeRealConsul('the datacenters of a federated Consul', () => {
     const proxy = new SourceProxy(gateway, sourceSettings(own.url));
     const client = new FleetClient(own.url);
     try {
+      const datacenters = new SourceDatacenters(gateway, consulOver(proxy));
+      await own.kill();
+      expect(await datacenters.names()).toEqual([]);
+      await own.restart();
       await client.put(`/v1/agent/join/127.0.0.1:${other.ports.serfWan}?wan=1`);
       await client.untilAnswer('/v1/catalog/nodes?dc=dc2', ({ status }) => status === 200);
-      const datacenters = new SourceDatacenters(gateway, consulOver(proxy));
       const nodesOf = async (name: string): Promise<string> =>
         Buffer.from((await datacenters.catalogOf(name, '')('/v1/catalog/nodes')).body).toString();
       expect(await nodesOf('dc2')).toContain(other.nodeName);
