@@ -50,7 +50,7 @@ export interface RowView {
   liveByIndex(kind: NodePart | typeof Kind.session, ix: string): Iterable<Row>;
   /** As `range`, without the tombstones that have a secondary key: those of services and of their checks. */
   liveRange(kind: NodePart, from: string, to: string | undefined): Iterable<Row>;
-  /** The live checks that are not passing, and maybe a few others, ordered by key. Use it through `nonPassingChecks`. */
+  /** The live checks that are not passing or are of type `session`, and maybe a few others, ordered by key. See `nonPassingChecks`. */
   suspectChecks(): Iterable<Row>;
   /** The highest modify index among the tombstones with a secondary key, or in a range; 0 if there is none. */
   deletedIndex(kind: NodePart | typeof Kind.session, among: Among): number;

@@ -9,6 +9,7 @@ import { LostSessions } from '../../src/node/sessions/lost-sessions.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Row } from '../../src/state/store.ts';
 import { decodeKv, type SessionValue } from '../../src/state/values.ts';
+import { externalNodes } from '../../src/state/zones/zones.ts';
 import type { Member } from '../../src/swim/member.ts';
 import { converge, Gateway } from './fleet.ts';
 import { check, health, put, register } from './machine.ts';
@@ -104,25 +105,36 @@ describe('a new gateway that gets keys and sessions before it knows any zone', (
 });
 
 describe('a check that follows a session of another gateway', () => {
-  test('is set by the owner of its node when that session begins and ends', () => {
-    const [a, b, c] = fleet();
-    const alive = {
-      ...check('external', 'alive', 'critical'),
-      type: 'session',
-      definition: '{"SessionName":"esm"}',
-    };
-    a.do(register('external', [alive]));
-    converge([a, b, c]);
-    const statuses = () =>
-      [a, b, c].map(({ store }) => checkValue(getCheck(store, 'external', 'alive') as Row).status);
-    const created = sessionOf(b, { id: other, name: 'esm', node: 'external', nodeChecks: ['alive'] });
-    expect(b.do({ kind: 'session-create', session: created })).toMatchObject({ kind: 'session' });
-    converge([a, b, c]);
-    expect(statuses()).toEqual(['passing', 'passing', 'passing']);
-    b.do({ kind: 'session-destroy', id: other });
-    converge([a, b, c]);
-    expect(statuses()).toEqual(['critical', 'critical', 'critical']);
-  });
+  test.each([false, true])(
+    'is set by the owner of its node when that session begins and ends (during handoffs: %s)',
+    (handsOff) => {
+      const [a, b, c] = fleet();
+      const alive = {
+        ...check('external', 'alive', 'critical'),
+        type: 'session',
+        definition: '{"SessionName":"esm"}',
+      };
+      a.do(register('external', [alive]));
+      converge([a, b, c]);
+      const statuses = () =>
+        [a, b, c].map(({ store }) => checkValue(getCheck(store, 'external', 'alive') as Row).status);
+      const created = sessionOf(b, { id: other, name: 'esm', node: 'external', nodeChecks: ['alive'] });
+      // The old owner has given the zone away when it learns of the session, and the new one does not know of its zone yet.
+      const handOff = (from: Gateway, to: Gateway): void => {
+        if (!handsOff) return;
+        from.do({ kind: 'zone-delegate', prefix: externalNodes, toNodeId: to.nodeId });
+        for (const entry of b.entriesFor(to)) to.merge(entry, b);
+      };
+      expect(b.do({ kind: 'session-create', session: created })).toMatchObject({ kind: 'session' });
+      handOff(a, c);
+      converge([a, b, c]);
+      expect(statuses()).toEqual(['passing', 'passing', 'passing']);
+      b.do({ kind: 'session-destroy', id: other });
+      handOff(c, a);
+      converge([a, b, c]);
+      expect(statuses()).toEqual(['critical', 'critical', 'critical']);
+    },
+  );
 });
 
 describe('locks of a session of another gateway', () => {

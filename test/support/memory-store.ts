@@ -17,6 +17,7 @@ import {
   type Snapshot,
   type Store,
 } from '../../src/state/store.ts';
+import type { CheckValue } from '../../src/state/values.ts';
 import { KeyRecorders } from '../../src/io/store/key-recorders.ts';
 import { isInLiveRange, keyRowOf } from '../../src/io/store/snapshot.ts';
 import { Snapshots } from '../../src/io/store/snapshots.ts';
@@ -163,7 +164,8 @@ export class MemoryStore implements Store {
   suspectChecks(from = '', limit = Infinity): readonly Row[] {
     const read = (next: string, most: number): Iterable<Row> =>
       MemoryStore.prototype.range.call(this, Kind.check, next, undefined, most);
-    return firstOf(read, from, limit, (row) => hasValue(row) && checkValue(row).status !== 'passing');
+    const isSuspect = ({ status, type }: CheckValue): boolean => status !== 'passing' || type === 'session';
+    return firstOf(read, from, limit, (row) => hasValue(row) && isSuspect(checkValue(row)));
   }
 
   deletedIndex(kind: Kind, among: Among): number {

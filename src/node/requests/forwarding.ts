@@ -140,7 +140,7 @@ export class Forwarding {
     const decided: Decided = (outcome, at) =>
       outcome.kind === 'not-owned' ? this.#forward(token, command, outcome, at) : answer(token, outcome);
     this.#owned.withSessions(
-      command,
+      sessionsOf(command),
       now,
       (outcome) => answer(token, outcome),
       (at) => {

@@ -71,12 +71,14 @@ export function destroySession(scope: WriteScope, id: string): SessionOutcome {
   return { kind: 'session', row };
 }
 
+type NamedSession = Pick<SessionValue, 'id' | 'name' | 'node' | 'paired' | 'sourceNode'>;
+
 /**
  * Sets the checks of type `session` that name this session, after it was created or destroyed: they pass while a session
  * of that name lives on their node. Only those that this gateway may write; their owner sets the others when it learns
  * of the session.
  */
-export function updateSessionChecks(scope: WriteScope, session: SessionValue): void {
+export function updateSessionChecks(scope: WriteScope, session: NamedSession): void {
   const { id, name } = session;
   const node = nodeOfChecks(session);
   const prefix = catalogKey(node) + keySeparator;
@@ -101,16 +103,16 @@ export function updateSessionChecks(scope: WriteScope, session: SessionValue): v
 }
 
 /** The twin of a source Consul's session is on the node of a gateway, and its checks are on the node that it has at Consul. */
-function nodeOfChecks({ node, paired, sourceNode }: SessionValue): string {
+function nodeOfChecks({ node, paired, sourceNode }: NamedSession): string {
   return paired === true ? (sourceNode ?? node) : node;
 }
 
 /** Twins have no index by their node at Consul. While some sessions are twins, so is nearly every other one. */
-function twinsOf(view: ReadView, { paired }: SessionValue): readonly Row[] {
+function twinsOf(view: ReadView, { paired }: NamedSession): readonly Row[] {
   return paired === true ? [...view.live(Kind.session)] : [];
 }
 
-function sessionNameOf({ definition }: CheckValue): string | undefined {
+export function sessionNameOf({ definition }: CheckValue): string | undefined {
   return definition === '' ? undefined : (JSON.parse(definition) as { SessionName?: string }).SessionName;
 }
 

@@ -115,7 +115,9 @@ export class SqliteConnection implements PresentRows {
   }
 
   suspectChecks(from: string, limit: number): Row[] {
-    return this.statement(`${this.#select('suspect_checks', Kind.check)} AND key >= ? ORDER BY key LIMIT ?`)
+    return this.statement(
+      `${this.#select('suspect_or_session_checks', Kind.check)} AND key >= ? ORDER BY key LIMIT ?`,
+    )
       .all(Kind.check, from, limit)
       .map(verified);
   }

@@ -10,8 +10,8 @@ interface LiveIndex {
   readonly condition: string;
 }
 
-/** The strings `status` and `passing` in MessagePack. */
-const [status, passing] = ['a6737461747573', 'a770617373696e67'];
+/** The strings `status` and `passing` in MessagePack, and `type` followed by `session`. */
+const [status, passing, typeSession] = ['a6737461747573', 'a770617373696e67', 'a474797065a773657373696f6e'];
 const afterStatus = `substr(value, instr(value, x'${status}') + ${status.length / 2})`;
 
 const indexes = {
@@ -30,11 +30,11 @@ const indexes = {
     kinds: [Kind.session],
     condition: 'ix IS NOT NULL AND value IS NULL',
   },
-  suspect_checks: {
+  suspect_or_session_checks: {
     columns: 'kind, key',
     kinds: [Kind.check],
     // The tags `status` and `passing` have the same bytes as the field. So a check surely passes only if it has `status` once.
-    condition: `(instr(${afterStatus}, x'${passing}') <> 1 OR instr(${afterStatus}, x'${status}') > 0)`,
+    condition: `(instr(${afterStatus}, x'${passing}') <> 1 OR instr(${afterStatus}, x'${status}') > 0 OR instr(value, x'${typeSession}') > 0)`,
   },
 } satisfies Record<string, LiveIndex>;
 
@@ -52,7 +52,8 @@ export const createLiveIndexesSql = Object.entries(indexes)
     ([name, index]) =>
       `CREATE INDEX IF NOT EXISTS ${name} ON registers (${index.columns}) WHERE ${whereOf(index)};`,
   )
-  .concat(createTombstonesSql)
+  // Release 0.8 has this one in place of `suspect_or_session_checks`, and creates it again by itself.
+  .concat(createTombstonesSql, 'DROP INDEX IF EXISTS suspect_checks;')
   .join('\n');
 
 /** What follows FROM in a query for the rows of a kind that meet an index's condition. `present`: the indexes of the database. */

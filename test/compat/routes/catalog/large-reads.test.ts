@@ -138,7 +138,7 @@ test('a large service has the same instances, checks, topics and index from proj
   }
 });
 
-test('SQLite lists checks by their status, whatever their tags say, and a snapshot by the earlier one', () => {
+test('SQLite lists checks by their status and type, whatever their tags say, and a snapshot by the earlier one', () => {
   const sqlite = new SqliteStore({ file: ':memory:' });
   const row = must(getCheck(store, 'n0', 'http'));
   const put = (key: string, status: string | null, ...serviceTags: string[]): void => {
@@ -150,11 +150,18 @@ test('SQLite lists checks by their status, whatever their tags say, and a snapsh
   put('c', 'passing', 'status');
   put('d', 'passing!');
   put('e', null);
+  sqlite.transact(() =>
+    sqlite.put({
+      ...row,
+      key: 'f',
+      value: encodeValue({ ...checkValue(row), status: 'passing', type: 'session' }),
+    }),
+  );
   const before = sqlite.snapshot();
   put('a', 'warning');
   put('d', 'passing');
   const lists = [nonPassingChecks(before), nonPassingChecks(sqlite), sqlite.suspectChecks()];
-  expect(lists.map((rows) => Array.from(rows, ({ key }) => key).join(''))).toEqual(['bd', 'ab', 'abc']);
+  expect(lists.map((rows) => Array.from(rows, ({ key }) => key).join(''))).toEqual(['bd', 'ab', 'abcf']);
   sqlite.close();
 });
 
