@@ -23,7 +23,7 @@ import { ResponseCounts, type ResponseSink } from '../wire/response-counts.ts';
 export interface GatewayCalls {
   readiness(gateway: string, msMax: number): Promise<Ready | Trouble>;
   /** Opens the connections that a move from `present` to this gateway needs. Resolves also if that fails. */
-  prepare?(gateway: string, present: string, msMax: number): Promise<void>;
+  prepare(gateway: string, present: string, msMax: number): Promise<void>;
   attach(gateway: string, request: AttachRequest, msMax: number): Promise<Answer | Trouble>;
   heartbeat(gateway: string, request: HeartbeatRequest, msMax: number): Promise<Answer | Trouble>;
   /** Resolves with whether the node was removed. */
@@ -351,7 +351,7 @@ export class GatewayLink {
     if (gateways.home !== home)
       log.info({ from: home, to: gateways.home }, 'This host moves to a nearer region');
     // Requests wait during a move. On a far or full link, its handshakes would take longer than a DNS client waits.
-    if (gateway !== undefined) await calls.prepare?.(gateway, present, this.#patience.ms);
+    if (gateway !== undefined) await calls.prepare(gateway, present, this.#patience.ms);
     if (this.#gateway !== present || !this.isAttached) return;
     this.#rechooseAfter(present, isComplete ? settledMs : rechooseMs);
     if (gateway !== undefined) this.#moveTo(gateway, false);

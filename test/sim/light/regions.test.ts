@@ -17,7 +17,7 @@ const placeOf = (host: SimHost) => [host.gateway?.name, homeRegion(must(host.gat
 const displaced = (world: World, index: number): readonly string[] =>
   world.agentsOf(world.gateway(index)).attachments.displaced.map(({ node, why }) => `${node} ${why}`);
 
-test('a far host is named, and moves within seconds to a region that is added near it, while other hosts stay', async () => {
+test('a far host is named, and moves within seconds and with open connections to a region that is added near it, while other hosts stay', async () => {
   const world = await worldOf(1);
   const [near, far] = [world.addHost(0).start(), world.addHost(1).start()];
   await world.pass(700_000);
@@ -29,6 +29,7 @@ test('a far host is named, and moves within seconds to a region that is added ne
     ['g1', regionOf(world, 1)],
   ]);
   expect([...displaced(world, 0), ...displaced(world, 1)]).toEqual([]);
+  expect([near.prepared, far.prepared]).toEqual([[], [['g1', 'g0']]]);
 });
 
 test('a host that attaches to a gateway with a full core is called far only if it stays slow afterwards', async () => {

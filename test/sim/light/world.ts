@@ -189,6 +189,8 @@ export class SimHost {
   pinned: string | undefined;
   /** The token of its services and their checks. */
   serviceToken = '';
+  /** For each gateway that it opened connections to before a move: that one, and the one it was attached to once they were open. */
+  readonly prepared: (readonly [string, string | undefined])[] = [];
   readonly #world: World;
   readonly #seeds: readonly string[];
   #run = 0;
@@ -244,6 +246,10 @@ export class SimHost {
         this.#ask(ports, to, msMax, ({ problem, readiness }) =>
           problem ? { ...trouble(problem), responds: true } : { ...readiness, kind: 'ready' as const },
         ),
+      prepare: async (to, _, msMax) => {
+        await calls.readiness(to, msMax);
+        this.prepared.push([to, this.gateway?.name]);
+      },
       attach: (to, request, msMax) =>
         this.#ask(ports, to, msMax, ({ attachments }) => attachments.attach(request)),
       heartbeat: (to, request, msMax) =>
