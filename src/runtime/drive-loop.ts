@@ -332,7 +332,7 @@ export class DriveLoop {
     };
     const isFlushing = this.#orFatal(() =>
       this.#timed(
-        () => `committing ${batch.inputs.length} inputs, among them ${textOf(batch.inputs)}`,
+        () => committing(batch.inputs),
         () => {
           if (disk === undefined) store.transact(work);
           return disk?.transact(work, (error) => this.#flushed(batch, error)) === true;
@@ -539,9 +539,10 @@ const nothing: ReadonlySet<string> = new Set();
 const carryingOut = (): string => 'carrying out commands and messages';
 
 /** Names the kinds of inputs, each once. */
-function textOf(batch: readonly Input[]): string {
+function committing(batch: readonly Input[]): string {
+  if (batch.length === 0) return 'storing data that it has copied from elsewhere';
   const kinds = batch.map((input) => (input.kind === 'command' ? input.command.kind : input.kind));
-  return [...new Set(kinds)].join(', ');
+  return `committing ${batch.length} inputs, among them ${[...new Set(kinds)].join(', ')}`;
 }
 
 function isAnswer(effect: Effect): effect is Answer {
