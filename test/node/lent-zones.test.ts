@@ -405,3 +405,36 @@ describe('the source of a migration', () => {
     expect(p.store.setAside('quarantine', 0, 9)).toMatchObject([{ why: 'stranger', kind: Kind.migration }]);
   });
 });
+
+describe('the search for late relays at a site that was migrated, with one rollback', () => {
+  function site(): readonly [Gateway, Gateway] {
+    const [p] = fleet('p') as [Gateway];
+    for (const phase of ['cutover', 'shadow', 'cutover', 'final'] as const)
+      walk(p, phase, [p], { prefix: '' });
+    const owner = new Gateway('owner');
+    converge([p, owner]);
+    return [p, owner];
+  }
+
+  test('is not repeated when a zone is split off', () => {
+    const [p, owner] = site();
+    const reads = [p, owner].map(({ store }) => jest.spyOn(store, 'byDots'));
+    p.do({ kind: 'zone-delegate', prefix: 'a/', toNodeId: owner.nodeId });
+    converge([p, owner]);
+    expect(owner.do(put('a/x', 'v'))).toMatchObject({ applied: true });
+    const toEndOfLog = reads
+      .flatMap(({ mock }) => mock.calls)
+      .filter(([, , to]) => to === Number.MAX_SAFE_INTEGER);
+    expect(toEndOfLog).toEqual([]);
+  });
+
+  test('reads each log once at a new gateway, whatever the number of zones', () => {
+    const [p, owner] = site();
+    for (let n = 0; n < 10; n++) p.do({ kind: 'zone-delegate', prefix: `${n}/`, toNodeId: owner.nodeId });
+    converge([p, owner]);
+    const newcomer = new Gateway('new');
+    const reads = jest.spyOn(newcomer.store, 'byDots');
+    newcomer.join(owner, 1000);
+    expect(reads.mock.calls.map(([log]) => log).toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
+  });
+});

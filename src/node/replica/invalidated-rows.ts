@@ -5,7 +5,7 @@ import { Kind } from '../../state/kinds.ts';
 import { rowsInPages } from '../../state/scan-rows.ts';
 import type { Row } from '../../state/store.ts';
 import type { ZoneValue } from '../../state/values.ts';
-import { externalNodes, type Zone, type Zones } from '../../state/zones/zones.ts';
+import { externalNodes, grantKey, type Zone, type Zones } from '../../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
@@ -25,7 +25,8 @@ export function invalidatedRows(core: ReplicaCore, before: Zones): readonly Inva
   const search = new Search(core);
   for (const { prefix } of core.zones.list) {
     const zone = core.zones.get(prefix) as Zone;
-    searchBehindFences(search, core, zone, before.get(prefix));
+    // A zone that is split off inherits the history of the enclosing one, which was searched already.
+    searchBehindFences(search, core, zone, before.enclosing(prefix));
     if (hasNewUnawareGrants(core, zone, before)) searchUnawareGrants(search, core, zone, before);
   }
   const voidedBefore = new Set(before.voidedGrants().map(({ prefix, term }) => `${term} ${prefix}`));
@@ -34,7 +35,7 @@ export function invalidatedRows(core: ReplicaCore, before: Zones): readonly Inva
     const writers = lent === true ? core.origins.all() : core.origins.ofNode(ownerId);
     for (const origin of writers) search.log(origin, 1, [term]);
   }
-  return [...search.found.values()];
+  return search.finish();
 }
 
 /** Records that rows of a term are stored without its grant. A transfer of whole state can cause that. */
@@ -48,7 +49,9 @@ function ungranted(term: number): string {
 
 /** Collects the conflicts among the rows that it is given. */
 class Search {
-  readonly found = new Map<string, InvalidatedRow>();
+  readonly #found = new Map<string, InvalidatedRow>();
+  /** For each log that is to be read, the first seq to search for each term. */
+  readonly #logs = new Map<Origin, Map<number, number>>();
   readonly #core: ReplicaCore;
 
   constructor(core: ReplicaCore) {
@@ -59,14 +62,25 @@ class Search {
     const { kind, key, term, seq } = row;
     const writer = { origin: origin.id, seq, nodeId: origin.nodeId };
     const verdict = this.#core.zones.judge(kind, key, term, writer);
-    if (verdict.kind === 'over') this.found.set(`${kind} ${key}`, { row, origin, zone: verdict.zone });
+    if (verdict.kind === 'over') this.#found.set(`${kind} ${key}`, { row, origin, zone: verdict.zone });
   }
 
-  /** Searches the remaining rows of a log from a seq on, of these terms only. */
+  /** Has `finish` search the remaining rows of a log from a seq on, of these terms only. */
   log(origin: Origin, fromSeq: number, terms: readonly number[]): void {
-    for (const row of this.#core.store.byDots(origin.ref, fromSeq, Number.MAX_SAFE_INTEGER)) {
-      if (terms.includes(row.term)) this.row(origin, row);
+    const firstSeqs = this.#logs.get(origin) ?? new Map<number, number>();
+    for (const term of terms) firstSeqs.set(term, Math.min(fromSeq, firstSeqs.get(term) ?? Infinity));
+    this.#logs.set(origin, firstSeqs);
+  }
+
+  /** Reads each log once. A new gateway gets the grants of all zones at once, and most of them share their history. */
+  finish(): readonly InvalidatedRow[] {
+    for (const [origin, firstSeqs] of this.#logs) {
+      const fromSeq = Math.min(...firstSeqs.values());
+      for (const row of this.#core.store.byDots(origin.ref, fromSeq, Number.MAX_SAFE_INTEGER)) {
+        if (row.seq >= (firstSeqs.get(row.term) ?? Infinity)) this.row(origin, row);
+      }
     }
+    return [...this.#found.values()];
   }
 
   /** What these origins logged behind the fences of a grant. */
@@ -88,10 +102,11 @@ function searchBehindFences(
   { chain }: Zone,
   before: Zone | undefined,
 ): void {
-  const known = new Set(before?.chain.map(({ term }) => term));
+  const known = new Set(before?.chain.map(grantKey));
+  const lastNew = chain.findLastIndex((grant) => !known.has(grantKey(grant)));
   chain.forEach((grant, i) => {
     const former = chain[i + 1];
-    if (known.has(grant.term) || former === undefined) return;
+    if (i > lastNew || former === undefined) return;
     if (former.lent === true && grant.lent !== true) {
       // While the zone was lent, any gateway may have relayed Consul's values, under any of its terms.
       const earlier = chain.slice(i + 1);
