@@ -72,6 +72,28 @@ test('a gateway that has lost its disk renews its session only once it knows the
   expect(await renew()).toBe(true);
 });
 
+test('it lets no session expire while it refuses renewals, and then gives it its full time', async () => {
+  const quiet = await QuietFleet.start(2, 2);
+  const [other, keeper] = [quiet.at(0), quiet.at(1)];
+  await quiet.do(other, register('host'));
+  await quiet.pass(1000);
+  await quiet.do(keeper, create(id, '', '10s'));
+  await createMany(quiet, other);
+
+  loseDisk(quiet, keeper);
+  quiet.fleet.restart(keeper);
+  await quiet.until(() => getSession(keeper.store, id) !== undefined);
+  const heal = quiet.cut(keeper, other);
+  await quiet.pass(25_000);
+  expect(keeper.process.machine.isComplete).toBe(false);
+  heal();
+  await quiet.until(() => keeper.process.machine.isComplete);
+  await quiet.pass(15_000);
+  expect(getSession(keeper.store, id)).toBeDefined();
+  await quiet.pass(10_000);
+  expect(getSession(other.store, id)).toBeUndefined();
+});
+
 test('it acknowledges no destroy of its session that it has not carried out', async () => {
   const quiet = await QuietFleet.start(2, 2);
   const [other, keeper] = [quiet.at(0), quiet.at(1)];

@@ -14,11 +14,17 @@ export class SessionExpiry {
   readonly #timers: SessionTimers;
   /** Sessions that have expired, and wait for a later batch. */
   #expired: string[] = [];
+  #isStarted = false;
 
-  constructor(replica: Replica, ttlMsOf: (ttl: string) => number, now: Instant) {
+  constructor(replica: Replica, ttlMsOf: (ttl: string) => number) {
     this.#replica = replica;
     this.#timers = new SessionTimers({ ttlMsOf, isOwn: (row) => replica.isOwnRow(row) });
-    this.#timers.restore(replica.view, now.monoMs);
+  }
+
+  /** To be called once the data is complete. Until then renewals are refused, so no time may run. */
+  start(now: Instant): void {
+    this.#isStarted = true;
+    this.#timers.restore(this.#replica.view, now.monoMs);
   }
 
   get nextMs(): number {
@@ -32,7 +38,7 @@ export class SessionExpiry {
 
   /** To be called with all topics that change. */
   touch(touched: ReadonlySet<string>, now: Instant): void {
-    this.#timers.onCommit(touched, this.#replica.view, now.monoMs);
+    if (this.#isStarted) this.#timers.onCommit(touched, this.#replica.view, now.monoMs);
   }
 
   /** Restarts the time of a session. Returns false if the session has expired, or is not this gateway's. */
