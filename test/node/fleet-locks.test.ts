@@ -133,6 +133,20 @@ describe('a check that follows a session of another gateway', () => {
       handOff(c, a);
       converge([a, b, c]);
       expect(statuses()).toEqual(['critical', 'critical', 'critical']);
+
+      // A twin of that name belongs to another node at Consul, and so does not concern this check.
+      const twin = {
+        ...created,
+        id: other.replace(/2$/, '3'),
+        paired: true,
+        sourceNode: 'elsewhere',
+      } as const;
+      expect(b.do({ kind: 'session-create', session: twin })).toMatchObject({ kind: 'session' });
+      handOff(a, c);
+      converge([a, b, c]);
+      expect(checkValue(getCheck(a.store, 'external', 'alive') as Row).output).toBe(
+        `Session '${other}' is invalid`,
+      );
     },
   );
 });

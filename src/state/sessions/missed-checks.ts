@@ -2,8 +2,7 @@ import { checkValue } from '../catalog/catalog.ts';
 import { Kind } from '../kinds.ts';
 import type { ReadView, Row } from '../store.ts';
 import type { WriteScope } from '../write-scope.ts';
-import { sessionValue } from './health.ts';
-import { sessionNameOf, sessionsOfNode, updateSessionChecks } from './sessions.ts';
+import { keepsCheckPassing, sessionNameOf, sessionsOfNode, updateSessionChecks } from './sessions.ts';
 
 /**
  * Sets the checks of type `session` whose session began or ended while their zone had no writer: during a handoff, an election or
@@ -30,6 +29,6 @@ function missedSession(view: ReadView, row: Row, name: string): string | undefin
   if (state === 'in force') return view.get(Kind.session, shown)?.value === null ? shown : undefined;
   // As in Consul, a check that is registered after its session keeps the status that it was given.
   return sessionsOfNode(view, node).find(
-    (each) => sessionValue(each).name === name && (state !== undefined || each.born > row.stamp),
+    (each) => keepsCheckPassing(each, node, name) && (state !== undefined || each.born > row.stamp),
   )?.key;
 }

@@ -87,10 +87,7 @@ export function updateSessionChecks(scope: WriteScope, session: NamedSession): v
     const check = decodeValue<CheckValue>(row.value);
     if (check.type !== 'session' || sessionNameOf(check) !== name || !scope.mayWrite(Kind.check, row.key))
       continue;
-    const isNamed = (each: Row): boolean => {
-      const value = sessionValue(each);
-      return value.name === name && nodeOfChecks(value).toLowerCase() === node.toLowerCase();
-    };
+    const isNamed = (each: Row): boolean => keepsCheckPassing(each, node, name);
     const living =
       sessionsOfNode(scope.view, node).find(isNamed) ?? twinsOf(scope.view, session).find(isNamed);
     const [status, output] =
@@ -100,6 +97,12 @@ export function updateSessionChecks(scope: WriteScope, session: NamedSession): v
     scope.put(Kind.check, row.key, encodeValue({ ...check, status, output }), row.ix);
     if (status === 'critical') invalidateSessionsOfCheck(scope, node, check.checkId);
   }
+}
+
+/** Whether this is a session for the checks of type `session` with that name on that node. */
+export function keepsCheckPassing(session: Row, node: string, name: string): boolean {
+  const value = sessionValue(session);
+  return value.name === name && nodeOfChecks(value).toLowerCase() === node.toLowerCase();
 }
 
 /** The twin of a source Consul's session is on the node of a gateway, and its checks are on the node that it has at Consul. */
