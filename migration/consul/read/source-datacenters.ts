@@ -34,6 +34,8 @@ export class SourceDatacenters {
   #known: readonly string[] | undefined;
   #reading: Promise<readonly string[]> = Promise.resolve([]);
   #readMs = -Infinity;
+  /** The last reading has failed only after `firstMsMax`, so nobody waits for the next one. */
+  #isSilent = false;
 
   constructor(gateway: Gateway, consul: Consul) {
     this.#gateway = gateway;
@@ -47,7 +49,8 @@ export class SourceDatacenters {
       this.#readMs = monoMs();
       this.#reading = this.#read();
     }
-    return this.#known ?? (await inTime(this.#gateway.clock, firstMsMax, this.#reading)) ?? [];
+    if (this.#known !== undefined || this.#isSilent) return this.#known ?? [];
+    return (await inTime(this.#gateway.clock, firstMsMax, this.#reading)) ?? [];
   }
 
   /** @throws Error when Consul does not respond */
@@ -85,6 +88,7 @@ export class SourceDatacenters {
       const names = requests.decode(decodeNames(bodyText(answer)), path);
       this.#known = names.filter((name) => name !== this.#gateway.datacenter);
     } catch (error) {
+      this.#isSilent = this.#gateway.clock.monoMs() - this.#readMs >= firstMsMax;
       // Without a list, no other datacenter would be found until the next reading.
       if (this.#known === undefined) this.#readMs = -Infinity;
       if (!(error instanceof ConnectionError)) throw error;

@@ -1,9 +1,11 @@
+import { setImmediate as immediate } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { SourceDatacenters } from '../../../../migration/consul/read/source-datacenters.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
 import { consulOver, LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
+import { until } from '../../../support/until.ts';
 
 describeRealConsul('the datacenters of a federated Consul', () => {
   test("another one's catalog is read through Consul, also right after an outage, and an unknown one's is empty", async () => {
@@ -29,6 +31,24 @@ describeRealConsul('the datacenters of a federated Consul', () => {
       client.close();
       proxy.close();
       await Promise.all([own.stop(), other.stop()]);
+    }
+  });
+
+  test('nobody waits for the list once a silent Consul has let a reading time out', async () => {
+    const consul = await startRealConsul();
+    const gateway = new LiveGateway();
+    const proxy = new SourceProxy(gateway, sourceSettings(consul.url, { timeoutMs: 1200 }));
+    const datacenters = new SourceDatacenters(gateway, consulOver(proxy));
+    process.kill(consul.pid, 'SIGSTOP');
+    try {
+      const respondsAtOnce = (): Promise<unknown> => Promise.race([datacenters.names(), immediate('waits')]);
+      expect(await respondsAtOnce()).toBe('waits');
+      await until(async () => (await respondsAtOnce()) !== 'waits');
+      expect([await respondsAtOnce(), await respondsAtOnce()]).toEqual([[], []]);
+    } finally {
+      proxy.close();
+      await consul.kill();
+      await consul.stop();
     }
   });
 });
