@@ -40,7 +40,10 @@ function backupJob(site: Site): Bystander {
   const env = site.clientEnv(site.first, site.tokens.root);
   return {
     async check() {
-      const { code, stderr } = await saveSnapshot(() => runCommand(consulBinary(), words, { env }));
+      const { code, stderr } = await saveSnapshot(
+        () => runCommand(consulBinary(), words, { env }),
+        () => site.first.system.run('journalctl --sync; journalctl --output=cat'),
+      );
       assert.deepEqual({ code, stderr }, { code: 0, stderr: '' }, '`consul snapshot save`');
     },
     stop: () => undefined,

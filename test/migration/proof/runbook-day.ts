@@ -157,7 +157,8 @@ export function testRunbookDay({ keepsNodes }: { readonly keepsNodes: boolean })
 
     const saveConsul = async (file: string, at?: Machine): Promise<void> => {
       const words = ['snapshot', 'save', join(leader.directory, file)];
-      expect(await saveSnapshot(() => consul.command(words, at))).toMatchObject({ code: 0, stderr: '' });
+      const log = (): string => consul.servers.map((each) => each.output()).join('');
+      expect(await saveSnapshot(() => consul.command(words, at), log)).toMatchObject({ code: 0, stderr: '' });
     };
     const backUp = async (): Promise<void> => {
       await saveConsul('consul.snap');
