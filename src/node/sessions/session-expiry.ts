@@ -21,12 +21,6 @@ export class SessionExpiry {
     this.#timers = new SessionTimers({ ttlMsOf, isOwn: (row) => replica.isOwnRow(row) });
   }
 
-  /** To be called once the data is complete. Until then renewals are refused, so no time may run. */
-  start(now: Instant): void {
-    this.#isStarted = true;
-    this.#timers.restore(this.#replica.view, now.monoMs);
-  }
-
   get nextMs(): number {
     return this.#expired.length > 0 ? 0 : (this.#timers.nextDueMs ?? Infinity);
   }
@@ -36,9 +30,11 @@ export class SessionExpiry {
     return this.#timers.size;
   }
 
-  /** To be called with all topics that change. */
+  /** To be called with all topics that change, once the data is complete. Until then renewals are refused, so no time may run. */
   touch(touched: ReadonlySet<string>, now: Instant): void {
     if (this.#isStarted) this.#timers.onCommit(touched, this.#replica.view, now.monoMs);
+    else this.#timers.restore(this.#replica.view, now.monoMs);
+    this.#isStarted = true;
   }
 
   /** Restarts the time of a session. Returns false if the session has expired, or is not this gateway's. */
