@@ -1,17 +1,20 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
+import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { startupMsMax } from '../../src/node/startup/startup-check.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { PersistedMember } from '../../src/swim/member.ts';
 import { lanProfile } from '../../src/swim/profile.ts';
 import { Disk } from '../sim/lib/disk.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { kvEntry } from '../../src/state/kv/kv.ts';
 import type { Message } from '../../src/node/message.ts';
-import { put, textOf } from './machine.ts';
+import { put, register, textOf } from './machine.ts';
 
 // The start of a gateway that had peers before, with whole machines and a virtual network.
 
@@ -69,7 +72,7 @@ class Node {
       random: net.random,
       now: net.now,
       holdMs: 7000,
-      ttlMsOf: () => 0,
+      ttlMsOf: (ttl) => Number.parseInt(ttl, 10) * 1000,
       newOrigin: () => `${this.name}${life}${++minted}${'f'.repeat(28)}` as OriginId,
       persist: ({ incarnation, put: kept, remove }) => {
         this.#incarnation = incarnation;
@@ -213,6 +216,53 @@ describe('a gateway that starts again', () => {
     net.run(200);
     expect(b.answers.get(token)).toMatchObject({ kind: 'kv', applied: true });
     expect(b.notices).toEqual([expect.stringMatching(/^too few other gateways have answered/)]);
+  });
+});
+
+describe('a session with a TTL of 5 s lasts 10 s from the moment when its gateway takes renewals', () => {
+  const id = '00000000-0000-4000-8000-000000000001';
+
+  function createAt(node: Node): void {
+    net.command(a, register('host'));
+    net.run(1000);
+    const terms = { node: 'host', lockDelayNs: 0, nodeChecks: [], serviceChecks: [] };
+    const session = { ...terms, id, name: '', ttl: '5s', behavior: 'release' } as const;
+    net.command(node, { kind: 'session-create', session });
+  }
+
+  function secondsLeftAt(node: Node): number {
+    const startMs = net.nowMs;
+    while (getSession(node.disk, id) !== undefined && net.nowMs - startMs < 20_000) net.run(100);
+    return Math.round((net.nowMs - startMs) / 1000);
+  }
+
+  test('at the founder of a datacenter', () => {
+    createAt(a);
+    expect(secondsLeftAt(a)).toBe(10);
+  });
+
+  test('after a start at which no other gateway responded', () => {
+    createAt(b);
+    a.isUp = false;
+    b.start(net);
+    net.run(startupMsMax + 100);
+    expect(b.machine.isStarting).toBe(false);
+    expect(secondsLeftAt(b)).toBe(10);
+  });
+
+  test('after a takeover at a gateway that has lost rows', () => {
+    createAt(b);
+    a.isUp = false;
+    b.disk.transact(() => {
+      noteLostRows(b.disk, [must(b.disk.get(Kind.kv, 'given/k'))], '');
+      b.disk.remove(Kind.kv, 'given/k');
+    });
+    b.start(net);
+    net.run(startupMsMax + 15_000);
+    expect(b.machine.isComplete).toBe(false);
+    net.command(b, { kind: 'zone-takeover', prefix: '', reason: 'the founder is gone' });
+    expect(b.machine.isComplete).toBe(true);
+    expect(secondsLeftAt(b)).toBe(10);
   });
 });
 

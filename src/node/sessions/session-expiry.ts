@@ -42,6 +42,11 @@ export class SessionExpiry {
     return this.#timers.renew(id, now.monoMs);
   }
 
+  /** To be called when the startup check is over, because no client could renew its session meanwhile. */
+  renewAll(now: Instant): void {
+    this.#timers.renewAll(now.monoMs);
+  }
+
   /** Writes to the log, so it must not be called before the startup check is over. */
   tick(now: Instant): void {
     if (this.#expired.length === 0) this.#expired = [...this.#timers.due(now.monoMs)];

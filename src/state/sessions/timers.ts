@@ -73,6 +73,10 @@ export class SessionTimers {
     return true;
   }
 
+  renewAll(nowMs: number): void {
+    for (const id of this.#deadlines.keys()) this.renew(id, nowMs);
+  }
+
   /** Ids of the sessions that have expired. Each is returned once. */
   due(nowMs: number): readonly string[] {
     const expired: string[] = [];
