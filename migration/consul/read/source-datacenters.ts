@@ -34,8 +34,8 @@ export class SourceDatacenters {
   #known: readonly string[] | undefined;
   #reading: Promise<readonly string[]> = Promise.resolve([]);
   #readMs = -Infinity;
-  /** The last reading has failed only after `firstMsMax`, so nobody waits for the next one. */
-  #isSilent = false;
+  /** When the last reading failed, if it took longer than `firstMsMax`. For `keptMs`, nobody waits for another one. */
+  #silentMs = -Infinity;
 
   constructor(gateway: Gateway, consul: Consul) {
     this.#gateway = gateway;
@@ -49,7 +49,7 @@ export class SourceDatacenters {
       this.#readMs = monoMs();
       this.#reading = this.#read();
     }
-    if (this.#known !== undefined || this.#isSilent) return this.#known ?? [];
+    if (this.#known !== undefined || monoMs() - this.#silentMs < keptMs) return this.#known ?? [];
     return (await inTime(this.#gateway.clock, firstMsMax, this.#reading)) ?? [];
   }
 
@@ -88,7 +88,8 @@ export class SourceDatacenters {
       const names = requests.decode(decodeNames(bodyText(answer)), path);
       this.#known = names.filter((name) => name !== this.#gateway.datacenter);
     } catch (error) {
-      this.#isSilent = this.#gateway.clock.monoMs() - this.#readMs >= firstMsMax;
+      const nowMs = this.#gateway.clock.monoMs();
+      this.#silentMs = nowMs - this.#readMs >= firstMsMax ? nowMs : -Infinity;
       // Without a list, no other datacenter would be found until the next reading.
       if (this.#known === undefined) this.#readMs = -Infinity;
       if (!(error instanceof ConnectionError)) throw error;

@@ -34,17 +34,22 @@ describeRealConsul('the datacenters of a federated Consul', () => {
     }
   });
 
-  test('nobody waits for the list once a silent Consul has let a reading time out', async () => {
+  test('nobody waits for the list for 30 s after a silent Consul has let a reading time out', async () => {
     const consul = await startRealConsul();
     const gateway = new LiveGateway();
     const proxy = new SourceProxy(gateway, sourceSettings(consul.url, { timeoutMs: 1200 }));
-    const datacenters = new SourceDatacenters(gateway, consulOver(proxy));
+    let skippedMs = 0;
+    const { datacenter, view } = gateway;
+    const clock = { ...gateway.clock, monoMs: () => gateway.clock.monoMs() + skippedMs };
+    const datacenters = new SourceDatacenters({ datacenter, view, clock }, consulOver(proxy));
     process.kill(consul.pid, 'SIGSTOP');
     try {
       const respondsAtOnce = (): Promise<unknown> => Promise.race([datacenters.names(), immediate('waits')]);
       expect(await respondsAtOnce()).toBe('waits');
       await until(async () => (await respondsAtOnce()) !== 'waits');
       expect([await respondsAtOnce(), await respondsAtOnce()]).toEqual([[], []]);
+      skippedMs = 30_000;
+      expect(await respondsAtOnce()).toBe('waits');
     } finally {
       proxy.close();
       await consul.kill();
