@@ -78,8 +78,9 @@ export class Operator {
     this.report(`$ ${line}`);
     this.typed += 1;
     await down?.system.crash();
+    const servers = site.serversOf(/ (dc\d)$/.exec(line)?.[1] ?? 'dc1');
     // After the first two titles, each such line stands before a step or a change of a machine.
-    let lines = Math.floor(this.#rng.range(3, line.includes('swap.sh') ? 7 + site.servers.length : 5));
+    let lines = Math.floor(this.#rng.range(3, line.includes('swap.sh') ? 7 + servers.length : 5));
     const killed = await this.terminal.script(line, (printed) =>
       /^(== .*|\d+ of \d+: .*|[\d.]+)$/.test(printed) && --lines === 0 ? this.#rng.range(0, 500) : undefined,
     );
