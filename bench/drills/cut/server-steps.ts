@@ -7,6 +7,7 @@ import { eventually } from '../../../test/support/reference/fleet.ts';
 import type { Day, Step } from './day.ts';
 import type { Form } from './forms.ts';
 import { requestsWith } from './losses.ts';
+import { linkMbit } from './region-steps.ts';
 
 const isWholeInPlace = ({ isInPlace, isSmall }: Form): boolean => isInPlace && !isSmall;
 
@@ -50,7 +51,7 @@ export const restore: Step = {
   claim: 'All servers lose their disks, wait for the operator, and get every write back from the backup',
   isFor: isWholeInPlace,
   async run(day) {
-    const { site, gateways, clients } = day;
+    const { site, gateways, clients, wan } = day;
     const { first } = site;
     // A restore ends all sessions, and loses what was written after the backup.
     await day.audit();
@@ -76,8 +77,23 @@ export const restore: Step = {
     // The site has a management token in Consul's files, which the manual puts in place of the first line.
     const [, wait = '', restoring = ''] = commandsOf('backup-and-restore', 'acl bootstrap').split('\n');
     await type(day, first, `timeout 180 sh -c '${wait}'`);
+    const bytes = Number(await first.system.run('gzip -dc /root/grapevine.tgz | wc -c'));
+    const [bytesBefore, startMs] = [await wan.bytesIntoUs(), performance.now()];
     day.operator.report(await type(day, first, `cd /root; ${restoring}`));
+    // The imports need over 20 s for the link, and the ledger's keys may come before them or after them.
+    const keysAt = ({ api }: Machine): Promise<string[]> => api.json('/v1/kv/?keys&stale');
+    const imported = (await keysAt(first)).filter((key) => key.startsWith('import/'));
+    for (const gateway of gateways.us)
+      await eventually(async () => {
+        const copied = new Set(await keysAt(gateway));
+        return imported.every((key) => copied.has(key));
+      });
     await clients.auditWrites([...gateways.eu, ...gateways.us]);
+    const times = ((await wan.bytesIntoUs()) - bytesBefore) / bytes;
+    const seconds = Math.round((performance.now() - startMs) / 1000);
+    day.operator.report(
+      `The restore of ${Math.round(bytes / 1e6)} MB crossed ${linkMbit} Mbit/s in ${seconds} s, ${times.toFixed(2)} times.`,
+    );
     assert.deepEqual(clients.seen.wrong, []);
     for (const machine of site.all) await site.untilWritable(machine);
   },
