@@ -72,15 +72,20 @@ export class Observations {
     const beganMs = Date.now();
     this.sent.requests += 1;
     this.sent.writes += Number(method !== 'GET');
+    // A blocking query is late only once its own wait is over.
+    const waitMs = 1000 * Number(/[?&]wait=(\d+)s/.exec(path)?.[1] ?? 0);
     try {
-      const response = await place.client.ask(method, `/v1/${path}`, body, AbortSignal.timeout(timeoutMs));
+      const signal = AbortSignal.timeout(waitMs + timeoutMs);
+      const response = await place.client.ask(method, `/v1/${path}`, body, signal);
       if (response.status === 200 || response.status === 404) return response;
       if (response.status === 409 && response.text.includes('index is stale')) return response;
       this.failed(place, `${response.status} ${response.text.slice(0, 120)}`, beganMs);
     } catch (error) {
       this.failed(
         place,
-        (error as Error).name === 'AbortError' ? 'no response in 10 s' : String(error),
+        (error as Error).name === 'AbortError'
+          ? `no response in 10 s to ${method} ${path.split(/[/?]/)[0]}`
+          : String(error),
         beganMs,
       );
     }
