@@ -145,6 +145,8 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await day.clients.expectFederated('with dc2 in cutover and dc3 in mirror');
     await type(day, 'dc2', 'grapevine migrate run -to dual');
     await type(day, 'dc3', 'grapevine migrate run -to shadow');
+    // Until they had gateways, the others wrote to dc3 through Consul. If a read met such a write, report-staleness asks for this.
+    await type(day, 'dc3', 'grapevine migrate report -restart -reason "all datacenters have gateways"');
     await day.clients.expectFederated('after the rollback of dc2 to dual, with dc3 in shadow');
     await follow(day, /-to cutover/);
     await day.clients.expectFederated('with all in cutover');
