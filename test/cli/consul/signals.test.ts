@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import { RunningCommand } from '../../clients/support/running-command.ts';
 import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
+import { freeze } from '../../support/freeze.ts';
 import { gatewayCommand, startGateway } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
@@ -120,7 +121,7 @@ describeRealConsul('a gateway whose Consul has stopped responding', () => {
       fetch(`${gateway.url}/v1/${path}`, { method: 'PUT', body: '{}' }).catch(() => undefined);
     const rehearsal = put('grapevine/migration/rehearse');
     await until(() => gateway.output().includes('prefix=_gw/rehearsal/ from=passthrough to=mirror'));
-    process.kill(consul.pid, 'SIGSTOP');
+    await freeze(consul.pid);
     const write = put('kv/a');
     await fetch(`${gateway.url}/v1/grapevine/ready`);
     process.kill(gateway.pid, 'SIGTERM');

@@ -4,6 +4,7 @@ import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { ask } from '../../compat/dns/dns-client.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
+import { freeze } from '../../support/freeze.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
 
@@ -204,7 +205,7 @@ describeRealConsul('the prepared queries of a Consul that is moved', () => {
       await judge();
       clients.report('during its cutover');
       const [, next] = consuls as [RealConsul, RealConsul];
-      process.kill(next.pid, 'SIGSTOP');
+      await freeze(next.pid);
       await Promise.all([delay(3000), clients.untilAnswered('10.0.0.3')]);
       expect(clients.report('the next datacenter is silent')).toContain('10.0.0.3');
       process.kill(next.pid, 'SIGCONT');

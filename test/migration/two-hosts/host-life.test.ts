@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand } from '../../support/agent-process.ts';
+import { freeze } from '../../support/freeze.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { startLightAgent } from '../../support/light-agent-process.ts';
 import { placeholdersIn } from '../../support/placeholder.ts';
@@ -91,7 +92,7 @@ describeRealConsul('in the life of a host', () => {
     for (const [Name, url] of Object.entries({ a: site.url, b: site.balancer })) {
       await put(`${url}/v1/agent/service/register`, { Name });
       expect(await get(`${url}/v1/health/service/${Name}`)).toHaveLength(1);
-      process.kill(site.server.pid, 'SIGSTOP');
+      await freeze(site.server.pid);
       await put(`${url}/v1/agent/service/deregister/${Name}`).finally(() =>
         process.kill(site.server.pid, 'SIGCONT'),
       );

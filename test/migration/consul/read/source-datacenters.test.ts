@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { SourceProxy } from '../../../../migration/consul/proxy/source-proxy.ts';
 import { SourceDatacenters } from '../../../../migration/consul/read/source-datacenters.ts';
 import { FleetClient } from '../../../support/fleet-client.ts';
+import { freeze } from '../../../support/freeze.ts';
 import { consulOver, LiveGateway, sourceSettings } from '../../../support/live-gateway.ts';
 import { describeRealConsul, startRealConsul } from '../../../support/real-consul.ts';
 import { until } from '../../../support/until.ts';
@@ -42,7 +43,7 @@ describeRealConsul('the datacenters of a federated Consul', () => {
     const { datacenter, view } = gateway;
     const clock = { ...gateway.clock, monoMs: () => gateway.clock.monoMs() + skippedMs };
     const datacenters = new SourceDatacenters({ datacenter, view, clock }, consulOver(proxy));
-    process.kill(consul.pid, 'SIGSTOP');
+    await freeze(consul.pid);
     try {
       const respondsAtOnce = (): Promise<unknown> => Promise.race([datacenters.names(), immediate('waits')]);
       expect(await respondsAtOnce()).toBe('waits');
