@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { commandsIn } from '../../../test/support/printed-commands.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
@@ -54,6 +55,19 @@ async function expectRefused(day: Day, datacenter: string, line: string, why: Re
   const { code, stdout, stderr } = await day.operator.terminal.type(line, serverOf(day, datacenter));
   assert.match(stdout + stderr, why);
   assert.notEqual(code, 0);
+}
+
+/** Fails if the report of a datacenter in `shadow` has found a wrong response, which a new window would discard. */
+async function expectNoFindings(day: Day, datacenter: string): Promise<void> {
+  const order = { prefix: '', phase: 'local-reads', dryRun: true };
+  const request = 'PUT /v1/grapevine/migration/step';
+  const { gates } = await day.site.ask<StepReport>(serverOf(day, datacenter), request, order);
+  const judged = gates.filter(({ name }) => /^report-(persistent|sessions|access|responses)$/.test(name));
+  assert.notDeepEqual(judged, []);
+  assert.deepEqual(
+    judged.filter(({ state }) => state === 'red'),
+    [],
+  );
 }
 
 async function expectGateways({ site }: Day, expected: readonly string[]): Promise<void> {
@@ -145,6 +159,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await day.clients.expectFederated('with dc2 in cutover and dc3 in mirror');
     await type(day, 'dc2', 'grapevine migrate run -to dual');
     await type(day, 'dc3', 'grapevine migrate run -to shadow');
+    await expectNoFindings(day, 'dc3');
     // Until they had gateways, the others wrote to dc3 through Consul. If a read met such a write, report-staleness asks for this.
     await type(day, 'dc3', 'grapevine migrate report -restart -reason "all datacenters have gateways"');
     await day.clients.expectFederated('after the rollback of dc2 to dual, with dc3 in shadow');

@@ -57,6 +57,8 @@ export const restore: Step = {
     await day.audit();
     // Until now no standby of these programs has had to take over without Consul.
     await Promise.all(day.local.map((each) => each.switchOver()));
+    const keysAt = ({ api }: Machine): Promise<string[]> => api.json('/v1/kv/?keys&stale');
+    const imported = (await keysAt(first)).filter((key) => key.startsWith('import/'));
     const archives = '/var/lib/grapevine-snapshots';
     await first.system.run(`echo CONSUL_HTTP_TOKEN=${site.tokens.root} >/etc/grapevine.d/snapshot.env
       ${commandsOf('backup-and-restore', 'grapevine-snapshot.timer')}
@@ -81,8 +83,6 @@ export const restore: Step = {
     const [bytesBefore, startMs] = [await wan.bytesIntoUs(), performance.now()];
     day.operator.report(await type(day, first, `cd /root; ${restoring}`));
     // The imports need over 20 s for the link, and the ledger's keys may come before them or after them.
-    const keysAt = ({ api }: Machine): Promise<string[]> => api.json('/v1/kv/?keys&stale');
-    const imported = (await keysAt(first)).filter((key) => key.startsWith('import/'));
     for (const gateway of gateways.us)
       await eventually(async () => {
         const copied = new Set(await keysAt(gateway));
