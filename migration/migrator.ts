@@ -130,7 +130,6 @@ export function openMigrator(
   const hasSource = settings.source !== undefined;
   const proxy = settings.source && new SourceProxy(gateway, settings.source);
   const consul = settings.source && proxy && openConsul(gateway, proxy, settings.source);
-  const datacenters = consul && new SourceDatacenters(gateway, consul);
   const provisional = new ProvisionalRules(gateway, hasSource);
   const panicked = new PanickedRules(gateway);
   const phases = new ReplicaPhases(() =>
@@ -138,6 +137,8 @@ export function openMigrator(
       provisional.over({ rules: phaseRules(gateway.view), source: migrationSource(gateway.view) }),
     ),
   );
+  const datacenters =
+    consul && new SourceDatacenters(gateway, consul, () => phases.catalog?.phase === 'final');
   const pauses = new WritePauses();
   const zones = currentZones(gateway);
   const peers = new Peers({

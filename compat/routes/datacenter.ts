@@ -7,6 +7,9 @@ import type { Route } from './route.ts';
 /** Consul's answer to a request for an unknown datacenter. */
 export const noPathToDatacenter = failure(500, 'No path to datacenter');
 
+/** Marks a list of datacenters that may lack those which only Consul knows. */
+export const incompleteHeader = 'x-grapevine-incomplete';
+
 /** Whether `?dc=` names another datacenter. Names are lower case and compared exactly. */
 export function isOtherDatacenter(
   { query }: ApiRequest,

@@ -3,6 +3,7 @@ import { unrestricted } from '../../compat/acl/access-control.ts';
 import { isBeyondStaleLimit } from '../../compat/acl/stale-limit.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
+import { incompleteHeader } from '../../compat/routes/datacenter.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -63,13 +64,13 @@ export async function openLightDns(
           : `${path.includes('?') ? '&' : '?'}dc=${encodeURIComponent(datacenter)}`;
       return ask(path + other, clientIp);
     },
-    // If the gateway does not tell, the look-up itself fails next.
+    // If the gateway cannot tell, the look-up itself fails next.
     gatewayKnows: async (datacenter) => {
       if (known.has(datacenter)) return true;
       const answer = await proxy.get('/v1/catalog/datacenters', config.acl.dnsToken);
       if (answer?.status !== 200) return true;
       for (const name of JSON.parse(answer.body) as readonly string[]) known.add(name.toLowerCase());
-      return known.has(datacenter);
+      return known.has(datacenter) || answer.header(incompleteHeader) !== undefined;
     },
     execute: () => ({ kind: 'unknown' }),
     responses,

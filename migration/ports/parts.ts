@@ -97,7 +97,7 @@ export interface PartContext {
   readonly proxy: SourceProxy | undefined;
   readonly identity: ConsulIdentity;
   /** The other datacenters that Consul knows. */
-  readonly datacenters?: { names(): Promise<readonly string[]> } | undefined;
+  readonly datacenters?: { readonly isIncomplete: boolean; names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;
   /** To be called with the ID of a token, role or policy that a client has changed at Consul through this gateway. */
   readonly onAclChanged?: (id: string) => void;

@@ -7,7 +7,7 @@ import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
 import { cutOverDatacenters } from '../ports/heard-datacenters.ts';
 import { followsOf } from '../../src/state/sharing/settings.ts';
-import { noPathToDatacenter } from '../../compat/routes/datacenter.ts';
+import { incompleteHeader, noPathToDatacenter } from '../../compat/routes/datacenter.ts';
 
 /** Keeps the datacenters that are still Consul's reachable. Their phases are their own, so this one's do not count. */
 export class DatacenterRouter {
@@ -45,7 +45,11 @@ export class DatacenterRouter {
     const { query } = asked.request;
     const reply = Promise.resolve(datacenters?.names() ?? []).then((names): Reply => {
       const all = json([...new Set([gateway.datacenter, ...joined, ...names])], query.has('pretty'));
-      return query.has('cached') ? { ...all, headers: { 'X-Cache': 'MISS' } } : all;
+      const headers = {
+        ...(query.has('cached') && { 'X-Cache': 'MISS' }),
+        ...(datacenters?.isIncomplete === true && { [incompleteHeader]: 'true' }),
+      };
+      return { ...all, headers };
     });
     return { kind: 'deferred', reply };
   }

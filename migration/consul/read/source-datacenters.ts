@@ -31,15 +31,23 @@ export function isBehindSource(
 export class SourceDatacenters {
   readonly #gateway: Gateway;
   readonly #consul: Consul;
+  readonly #mayBeOff: () => boolean;
   #known: readonly string[] | undefined;
   #reading: Promise<readonly string[]> = Promise.resolve([]);
   #readMs = -Infinity;
   /** When the last reading failed, if it took longer than `firstMsMax`. For `keptMs`, nobody waits for another one. */
   #silentMs = -Infinity;
 
-  constructor(gateway: Gateway, consul: Consul) {
+  /** `mayBeOff`: whether the migration is so far that Consul may be off for good. */
+  constructor(gateway: Gateway, consul: Consul, mayBeOff: () => boolean) {
     this.#gateway = gateway;
     this.#consul = consul;
+    this.#mayBeOff = mayBeOff;
+  }
+
+  /** Whether a datacenter that `names` lacks may exist, because Consul has not responded since this gateway started. */
+  get isIncomplete(): boolean {
+    return this.#known === undefined && !this.#mayBeOff();
   }
 
   /** The nearest first, as Consul last told them. */
@@ -73,6 +81,7 @@ export class SourceDatacenters {
       const isKnown =
         cutOverDatacenters(this.#gateway.view).includes(datacenter) ||
         (await this.names()).includes(datacenter);
+      if (!isKnown && this.isIncomplete) throw new Error('Consul has not listed its datacenters');
       const { status, body } = isKnown
         ? await this.ask(datacenter, path, token)
         : { status: 200, body: '[]' };

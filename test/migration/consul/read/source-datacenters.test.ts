@@ -18,7 +18,7 @@ describeRealConsul('the datacenters of a federated Consul', () => {
     const proxy = new SourceProxy(gateway, sourceSettings(own.url));
     const client = new FleetClient(own.url);
     try {
-      const datacenters = new SourceDatacenters(gateway, consulOver(proxy));
+      const datacenters = new SourceDatacenters(gateway, consulOver(proxy), () => false);
       await own.kill();
       expect(await datacenters.names()).toEqual([]);
       await own.restart();
@@ -42,7 +42,7 @@ describeRealConsul('the datacenters of a federated Consul', () => {
     let skippedMs = 0;
     const { datacenter, view } = gateway;
     const clock = { ...gateway.clock, monoMs: () => gateway.clock.monoMs() + skippedMs };
-    const datacenters = new SourceDatacenters({ datacenter, view, clock }, consulOver(proxy));
+    const datacenters = new SourceDatacenters({ datacenter, view, clock }, consulOver(proxy), () => false);
     await freeze(consul.pid);
     try {
       const respondsAtOnce = (): Promise<unknown> => Promise.race([datacenters.names(), immediate('waits')]);
