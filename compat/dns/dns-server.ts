@@ -27,6 +27,7 @@ export interface DnsServerOptions {
   readonly remote?: NonNullable<QueryHandlerOptions['remote']>;
   readonly copyOf?: NonNullable<QueryHandlerOptions['copyOf']>;
   readonly gatewayKnows?: NonNullable<QueryHandlerOptions['gatewayKnows']>;
+  readonly isListed?: NonNullable<QueryHandlerOptions['isListed']>;
   readonly responses?: NonNullable<QueryHandlerOptions['responses']>;
   readonly counts?: NonNullable<QueryHandlerOptions['counts']>;
   readonly onAnswered?: NonNullable<QueryHandlerOptions['onAnswered']>;

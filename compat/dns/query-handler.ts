@@ -62,6 +62,8 @@ export interface QueryHandlerOptions {
   readonly copyOf?: (datacenter: string, service: string) => CopiedService | undefined;
   /** Set at a light agent, whose `remote` is a gateway: whether that knows a datacenter. */
   readonly gatewayKnows?: (datacenter: string) => boolean | Promise<boolean>;
+  /** As `ResolverContext.isListed`. Left out: all datacenters that `remote` can ask. */
+  readonly isListed?: (datacenter: string) => boolean | Promise<boolean>;
 }
 
 /** Highest number of decoded catalog rows kept in memory. Guess. */
@@ -193,6 +195,7 @@ export class QueryHandler {
         datacenter,
         translateWanAddrs,
         catalogOf: (place) => (place === datacenter ? catalog : undefined),
+        isListed: () => false,
         executed: () => ({ kind: 'unknown' }),
         random,
         nowMs: 0,
@@ -246,19 +249,22 @@ export class QueryHandler {
       await reading.fetchWanted();
       resolution = this.#resolve(asked, outside);
     }
-    if (reading.failed || reading.wants) {
-      return this.#render(query, { kind: 'answer', ...failed(ResponseCode.servFail) }, transport);
-    }
-    if (resolution.kind === 'names-wanted') {
+    if (resolution.kind === 'names-wanted' && !reading.wants) {
       outside = await this.#lookUp(resolution.names);
       resolution = this.#resolve(asked, outside);
+    }
+    // As in Consul, an instance whose address is a name in an unreachable datacenter does not fail its service.
+    const hasAnswers = resolution.kind === 'answer' && resolution.answers.length > 0;
+    if (reading.wants || (reading.failed && !hasAnswers)) {
+      return this.#render(query, { kind: 'answer', ...failed(ResponseCode.servFail) }, transport);
     }
     return this.#render(query, resolution, transport);
   }
 
   #resolve(asked: Asked, outside: Outside | undefined): Resolution {
     const { caller, query, transport, reading } = asked;
-    const { datacenter, translateWanAddrs, random, wallMs, remote, gatewayKnows, view } = this.#options;
+    const { datacenter, translateWanAddrs, random, wallMs, remote, gatewayKnows, isListed, view } =
+      this.#options;
     let isRemote = false;
     const resolution = resolve(query.question, {
       config: this.#config,
@@ -286,6 +292,7 @@ export class QueryHandler {
             this.#copied(asked, place, service, onlyPassing) ?? there.instances(service, onlyPassing),
         };
       },
+      isListed: (place) => reading.result(`listed ${place}`, () => isListed?.(place) ?? true) === true,
       executed: (name, place) => {
         const ask = remote?.(place);
         isRemote ||= ask !== undefined;

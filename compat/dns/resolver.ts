@@ -46,6 +46,8 @@ export interface ResolverContext {
   readonly translateWanAddrs: boolean;
   /** Undefined for an unknown datacenter. */
   readonly catalogOf: (datacenter: string) => DnsCatalog | undefined;
+  /** Whether another datacenter is known to exist. `catalogOf` also returns a catalog for one that may exist. */
+  readonly isListed: (datacenter: string) => boolean;
   /** Executes a prepared query. */
   readonly executed: (query: string, datacenter: string) => QueryResult;
   /** From 0 up to 1, exclusive. */
@@ -192,8 +194,10 @@ function answerTarget(
   }
 }
 
+/** With the search domain `consul`, the host name `db` is asked as `db.consul`. musl tries the next domain only after NXDOMAIN. */
 function hasDatacenter(context: ResolverContext, datacenter = context.datacenter): boolean {
-  return context.catalogOf(datacenter) !== undefined;
+  if (context.catalogOf(datacenter) === undefined) return false;
+  return datacenter === context.datacenter || context.isListed(datacenter);
 }
 
 /** Whether a label is the `_tag` of RFC 2782, below which are the names of services and queries. */

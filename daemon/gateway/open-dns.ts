@@ -23,6 +23,7 @@ export interface DnsParts {
   readonly freshness: (scope: ReadScope) => Freshness;
   /** Who holds a datacenter's catalog, where it is not this gateway. */
   readonly remote: (datacenter: string) => AskRemote | undefined;
+  readonly isListed: NonNullable<DnsServerOptions['isListed']>;
   readonly distanceOf: RegionDistance;
   readonly responses: NonNullable<DnsServerOptions['responses']>;
   readonly counts: NonNullable<DnsServerOptions['counts']>;
@@ -55,6 +56,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     // A home whose gateways are all away still exists: what its copy lacks is a failure, not an unknown name.
     remote: (datacenter) =>
       remote(datacenter) ?? (followOfServices(view, datacenter) && (() => Promise.resolve(undefined))),
+    isListed: parts.isListed,
     copyOf: (datacenter, service) => parts.sharing.reads.service(datacenter, service, config.acl.dnsToken),
     execute: (idOrName, caller, clientIp) =>
       preparedQueries.execute({

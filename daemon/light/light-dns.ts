@@ -72,6 +72,7 @@ export async function openLightDns(
       for (const name of JSON.parse(answer.body) as readonly string[]) known.add(name.toLowerCase());
       return known.has(datacenter) || answer.header(incompleteHeader) !== undefined;
     },
+    isListed: (datacenter) => known.has(datacenter),
     execute: () => ({ kind: 'unknown' }),
     responses,
     random: Math.random,

@@ -40,6 +40,7 @@ function resolverOf(
         random: () => 0,
         nowMs: 1_700_000_000_000,
         answersMax: 100,
+        isListed: () => true,
         followedMax: 3,
         outside: undefined,
         ...options,
