@@ -265,7 +265,8 @@ export class QueryHandler {
     const { caller, query, transport, reading } = asked;
     const { datacenter, translateWanAddrs, random, wallMs, remote, gatewayKnows, isListed, view } =
       this.#options;
-    let isRemote = false;
+    // The first read is for the question itself. Later ones follow the addresses of instances, also into other datacenters.
+    let isRemote: boolean | undefined;
     const resolution = resolve(query.question, {
       config: this.#config,
       datacenter,
@@ -273,6 +274,7 @@ export class QueryHandler {
       catalogOf: (place) => {
         const sink = place === datacenter ? this.#options.responses?.() : undefined;
         const ask = remote?.(place);
+        isRemote ??= ask !== undefined;
         if (ask === undefined)
           return place === datacenter
             ? {
@@ -280,7 +282,6 @@ export class QueryHandler {
                 distances: () => this.#options.distanceOf,
               }
             : undefined;
-        isRemote = true;
         if (gatewayKnows !== undefined) {
           if (place === datacenter) return reading.gatewayCatalog(place, ask);
           if (reading.result(`datacenter ${place}`, () => gatewayKnows(place)) !== true) return undefined;
@@ -295,7 +296,7 @@ export class QueryHandler {
       isListed: (place) => reading.result(`listed ${place}`, () => isListed?.(place) ?? true) === true,
       executed: (name, place) => {
         const ask = remote?.(place);
-        isRemote ||= ask !== undefined;
+        isRemote ??= ask !== undefined;
         return this.#executed(asked, name, place, ask);
       },
       random,
@@ -306,7 +307,7 @@ export class QueryHandler {
     });
     const ours = resolution.kind === 'answer' || resolution.kind === 'names-wanted';
     const isUnknown = caller.refusal !== undefined;
-    return ours && !isRemote && (isUnknown || !this.#mayAnswer())
+    return ours && isRemote !== true && (isUnknown || !this.#mayAnswer())
       ? { kind: 'answer', ...failed(ResponseCode.servFail) }
       : resolution;
   }

@@ -270,6 +270,31 @@ describe('the DNS server', () => {
     );
   });
 
+  test.each([
+    { knownLeader: false, lastContactMs: 5000 },
+    { knownLeader: true, lastContactMs: 0, incomplete: true },
+  ])('with the state %j, only the datacenter of the question decides whether it fails', async (state) => {
+    const pointing = new CatalogFixture();
+    for (const [ID, Address] of Object.entries({ a: '192.0.2.1', b: 'far.service.dc2.consul' }))
+      pointing.register({ Node: 'n', Address: '192.0.2.9', Service: { ID, Service: 'web', Address } });
+    const Service = { ID: 'far', Service: 'far' };
+    const body = JSON.stringify([{ Node: { Node: 'n', Address: '192.0.2.2' }, Service, Checks: [] }]);
+    const server = opened(
+      await serve(
+        pointing,
+        { staleMsMax: 1000 },
+        {
+          freshness: () => state,
+          remote: (place) => (place === 'dc2' ? () => Promise.resolve({ status: 200, body }) : undefined),
+        },
+      ),
+    );
+    const rcodeOf = async (name: string): Promise<string> =>
+      (await ask({ name, type: 'SRV', port: portOf(server) })).packet.rcode;
+    expect(await rcodeOf('web.service.consul')).toBe('SERVFAIL');
+    expect(await rcodeOf('far.service.dc2.consul')).toBe('NOERROR');
+  });
+
   test('a record that cannot be encoded is left out, where Consul does not answer at all', async () => {
     const odd = new CatalogFixture();
     odd.register({ Node: 'n'.repeat(64), Address: '10.0.0.1', Service: { Service: 'db', Port: 1 } });
