@@ -10,11 +10,12 @@ import { saveSnapshot } from '../../../test/support/consul-snapshot.ts';
 import { consulBinary } from '../../../test/support/real-consul.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { missing } from '../namespaces.ts';
+import type { Losses } from './losses.ts';
 
 /** A real program that was set up once for Consul, and must not notice the migration. */
 export interface Bystander {
   /** Called after each step, until Consul is off. @throws if the program was harmed */
-  check(): Promise<void>;
+  check(losses: Losses): Promise<void>;
   stop(): void;
 }
 
@@ -89,9 +90,10 @@ function nameServer({ servers }: Site): Bystander {
       await lookUp().catch((error: Error) => failed.push(`${new Date().toISOString()} ${error.message}`));
   });
   return {
-    async check() {
+    async check({ lookUps }) {
       await started;
-      assert.deepEqual(failed.splice(0), [], 'the look-ups through dnsmasq that have failed');
+      const unallowed = failed.splice(0).filter((why) => lookUps !== true || !why.includes('ETIMEOUT'));
+      assert.deepEqual(unallowed, [], 'the look-ups through dnsmasq that have failed');
     },
     stop: () => child.kill(),
   };

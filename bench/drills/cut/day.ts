@@ -137,7 +137,7 @@ export class Day {
     assert.deepEqual(losses.health === true ? [] : critical, [], 'healthy hosts that were shown as critical');
     await this.expectLeaders(`after the step ${step.name}`);
     this.#expectSafety();
-    const checked = await Promise.allSettled(this.#bystanders.map((each) => each.check()));
+    const checked = await Promise.allSettled(this.#bystanders.map((each) => each.check(losses)));
     const harmed = checked.flatMap((each) => (each.status === 'rejected' ? String(each.reason) : []));
     assert.ok(harmed.length === 0, harmed.join('\n'));
   }

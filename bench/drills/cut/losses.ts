@@ -8,6 +8,8 @@ export interface Losses {
   requests?(failures: readonly Failure[], site: Site): Promise<readonly Failure[]>;
   /** Returns the wrong responses that are not allowed. */
   responses?(wrong: readonly string[], site: Site): Promise<readonly string[]>;
+  /** Whether a look-up through dnsmasq may time out. */
+  readonly lookUps?: boolean;
   /** Whether a watcher may see a healthy instance as critical. */
   readonly health?: boolean;
   /** Whether a `?cas=` with an index from before the step may get `false`. */
