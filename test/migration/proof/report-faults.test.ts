@@ -19,7 +19,8 @@ import { fleetFile } from '../../support/reference/grapevine.ts';
 const base = '/v1/grapevine/migration';
 const testMsMax = 180_000;
 
-// These tests share their processes. Each begins a new window, and compares it with one clean window.
+// These tests share their processes. Each begins a new window, and compares it with one clean window. That needs a quiet
+// machine, so this file is in the stage `drills`.
 describeRealConsul('`report diff` on the reference fleet in local-reads, with the default thresholds', () => {
   let consul: ReferenceFleet;
   let fleet: ReferenceFleet;
@@ -79,7 +80,8 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
       const times = must(clean.histograms).latency.source;
       const buckets = times.buckets.map(([bucket, many]): [number, number] => [bucket, many]);
       const medianMs = quantile({ ...times, buckets }, 0.5) ?? Infinity;
-      return Math.min(clean.totals.compared, times.count) >= 100 && medianMs < 50;
+      if (medianMs >= 50) throw new Error(`Consul's median is ${medianMs} ms: the machine is too busy`);
+      return Math.min(clean.totals.compared, times.count) >= 100;
     });
   }, 300_000);
   afterAll(async () => {
