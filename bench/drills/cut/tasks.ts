@@ -25,7 +25,7 @@ export async function startTasks(host: Machine, address: string): Promise<readon
     ...(isInstalled('consul-template') ? [template(host, fileOf('template'))] : []),
     ...(isInstalled('nomad') ? [await nomad(host, fileOf('nomad'), address)] : []),
   ];
-  for (const task of tasks) await eventually(() => task.check().then(() => true));
+  for (const task of tasks) await eventually(() => task.check({}).then(() => true));
   return tasks;
 }
 
