@@ -37,9 +37,6 @@ const waitMsDefault = 300_000;
 const waitMsMax = 600_000;
 export const jitterFraction = 16;
 
-/** The index of events is a hash: a higher one is not a later one. */
-const unorderedIndexes = '/v1/event/list';
-
 /**
  * The token under which a client's request is forwarded. `token` is the client's own, or else this agent's default token. Without
  * any token the request would get the default token of the server that receives it, which is not meant for this client.
@@ -49,16 +46,12 @@ export function forwardedToken(token: string): string {
 }
 
 /**
- * A client's request as it is passed on. An index above `highWater`, the highest that the source has shown, is left out: the
+ * A client's request as it is forwarded. An index above `highest`, the highest that Consul has shown, is left out: the
  * client has it from a gateway, and Consul would let it wait for its whole time. Infinity keeps every index.
  */
-export function upstreamRequest(request: ApiRequest, highWater: number): UpstreamRequest {
+export function upstreamRequest(request: ApiRequest, highest: number): UpstreamRequest {
   const { method, query, body } = request;
-  const strip =
-    method === 'GET' &&
-    request.path !== unorderedIndexes &&
-    Number.isFinite(highWater) &&
-    indexOf(request) > BigInt(highWater);
+  const strip = method === 'GET' && Number.isFinite(highest) && indexOf(request) > BigInt(highest);
   const raw = strip ? without(query.raw, 'index') : query.raw;
   const headers: Record<string, string> = {};
   for (const name of passedOn) {
@@ -115,11 +108,6 @@ function blocksMs(text: string): number {
   const ms = parsed.ok ? parsed.value / 1e6 : 0;
   const bounded = Math.min(ms <= 0 ? waitMsDefault : ms, waitMsMax);
   return bounded * (1 + 1 / jitterFraction);
-}
-
-/** Whether a higher index of an endpoint is not a later one. `path` has no query. */
-export function isUnordered(path: string): boolean {
-  return path === unorderedIndexes;
 }
 
 export interface QueryPart {

@@ -58,6 +58,12 @@ export interface Route<Context = RouteContext> {
    * check. `null`: none. Left out: as its section in table.ts says.
    */
   readonly reads?: ((request: ApiRequest) => readonly ReadScope[]) | null;
+  /**
+   * Consul's X-Consul-Index at this endpoint is an index of a Raft log: that of the datacenter that the request asks, or that of
+   * any datacenter, since Consul may forward the request. Left out: there is no index, or it is another kind of number. That of
+   * `/v1/event/list` is a hash. It is set in table.ts.
+   */
+  readonly raftIndex?: 'asked-datacenter' | 'any-datacenter';
   /** The path ends with a node's name. A gateway writes its own node, so it can show that one before it has all data. */
   readonly showsOneNode?: true;
   /**

@@ -42,13 +42,26 @@ import { sharingRoutes } from './grapevine/sharing.ts';
 import { allKeys, allSessions, wholeCatalog } from '../wire/read-scope.ts';
 import { incidentRoutes } from './grapevine/incident.ts';
 
+/** The families whose index at Consul is Raft's. ACLs and intentions may come from the primary datacenter, and a query may fail over. */
+const raftIndexes: Partial<Record<Family, Required<Route>['raftIndex']>> = {
+  kv: 'asked-datacenter',
+  txn: 'asked-datacenter',
+  catalog: 'asked-datacenter',
+  session: 'asked-datacenter',
+  snapshot: 'asked-datacenter',
+  query: 'any-datacenter',
+  acl: 'any-datacenter',
+  rest: 'any-datacenter',
+};
+
 /** Routes of one family, with the replicated data that they show. A route may declare its own. */
 function section(
   family: Family,
   reads: Required<Route>['reads'],
   ...routes: readonly (readonly Route[])[]
 ): readonly Route[] {
-  return routes.flat().map((route) => ({ family, reads, ...route }));
+  const raftIndex = raftIndexes[family];
+  return routes.flat().map((route) => ({ family, reads, ...(raftIndex && { raftIndex }), ...route }));
 }
 
 /** Every endpoint, once: the router serves it, and docs/compatibility.md is generated from it. */

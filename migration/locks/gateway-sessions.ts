@@ -67,7 +67,7 @@ export class GatewaySessions {
   }
 
   forward(request: ApiRequest, signal: AbortSignal): Promise<ProxiedReply> {
-    const asked = upstreamRequest(request, this.#proxy.highWater);
+    const asked = upstreamRequest(request, this.#proxy.highestIndexAt(request.path));
     const [, action, name = ''] = /^\/v1\/session\/([a-z]+)\/?(.*)$/s.exec(request.path) ?? [];
     if (action === 'list') return this.#proxy.pass(asked, signal);
     // These replies are read here, so Consul must not compress them.

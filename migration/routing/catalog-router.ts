@@ -95,7 +95,10 @@ export class CatalogRouter {
       const reply = result.reply(await gateway.propose(result.command));
       if (reply.status !== 200) return reply;
       // If it fails, reverse replication to Consul repeats it.
-      const passed = proxy.pass(upstreamRequest(atSource, proxy.highWater), new AbortController().signal);
+      const passed = proxy.pass(
+        upstreamRequest(atSource, proxy.highestIndexAt(atSource.path)),
+        new AbortController().signal,
+      );
       await inTime(
         gateway.clock,
         relayMsMax,

@@ -80,7 +80,7 @@ export class SourcePass {
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
     const gone = new AbortController();
     const cancel = (): void => gone.abort();
-    const upstream = upstreamRequest(request, proxy.highWater);
+    const upstream = upstreamRequest(request, proxy.highestIndexAt(request.path));
     const startedMs = gateway.clock.monoMs();
     const near = isTrial(this.#context) ? undefined : nearOwnNode(request, gateway);
     const passed =

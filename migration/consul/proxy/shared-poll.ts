@@ -23,7 +23,7 @@ export function pollInStream(
   return transport
     .watch('clients', request.path, request.headers, request.blocksMs ?? 0, signal)
     ?.then(async ({ headers: { ':status': status, ...fields }, stream }) => {
-      transport.sawIndex(fields['x-consul-index']);
+      transport.sawIndex(request.path, fields['x-consul-index']);
       const outcome = await outcomeOf(Number(status), asInHttp1(fields), fields['x-consul-index'], stream);
       return (Number(status) === 502 || isTooManyConnections(outcome)) && streams?.refused() === true
         ? again

@@ -65,8 +65,8 @@ export class Transport {
   readonly #openStreams: (watcher: Watcher, target: Target) => WatchStreams | undefined;
   readonly #hold: RestartHold | undefined;
   readonly #stopping: AbortSignal;
-  /** To be called with the X-Consul-Index of each response. */
-  readonly sawIndex: (header: string | string[] | undefined) => void;
+  /** To be called with the path and query of each request, and the X-Consul-Index of its response. */
+  readonly sawIndex: (path: string, header: unknown) => void;
   readonly #countUnreachable: (by?: number) => void;
   readonly #tookMs: (value: number) => void;
   readonly #countMoved: (by?: number) => void;
@@ -79,8 +79,8 @@ export class Transport {
     gateway: GatewayPort,
     settings: SourceSettings,
     stopping: AbortSignal,
-    /** Called with the X-Consul-Index of each response. */
-    onIndex: (header: string | string[] | undefined) => void,
+    /** Called with the path and query of each request, and the X-Consul-Index of its response. */
+    onIndex: (path: string, header: unknown) => void,
     watchConnectionsMax: Readonly<Record<Watcher, number>>,
     mayBeConsul: () => Promise<boolean>,
   ) {
@@ -275,7 +275,7 @@ export class Transport {
       underWay = stream.once('close', done);
       count?.();
       this.health.heard(at);
-      this.sawIndex(stream.headers['x-consul-index']);
+      this.sawIndex(request.path, stream.headers['x-consul-index']);
       return { kind: 'response', response: { status: stream.statusCode ?? 0, stream } };
     } catch (error) {
       done();

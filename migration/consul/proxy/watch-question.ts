@@ -1,9 +1,5 @@
-import {
-  isUnordered,
-  jitterFraction,
-  queryParts,
-  type UpstreamRequest,
-} from '../../../compat/proxy/upstream-request.ts';
+import { jitterFraction, queryParts, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
+import { raftIndexOf } from './shown-indexes.ts';
 
 /** A blocking query without its index and wait. Clients with equal questions can share a response. */
 export interface WatchQuestion {
@@ -41,7 +37,7 @@ export function watchOf(request: UpstreamRequest): WatchAsked | undefined {
   const rest = named.filter(({ name }) => name !== 'index' && name !== 'wait');
   const has = (wanted: string): boolean => rest.some(({ name }) => name === wanted);
   const query = rest.map(({ raw: part }) => part).join('&');
-  const ordered = !isUnordered(path);
+  const ordered = raftIndexOf(path) !== undefined;
   const reads = has('consistent') ? 'consistent' : has('stale') ? 'stale' : 'default';
   // The token is part of the question, since it decides what is shown.
   const meant = Object.entries(headers).filter(([name]) => name !== 'user-agent');

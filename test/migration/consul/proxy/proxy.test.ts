@@ -121,6 +121,41 @@ test('a blocking query waits at the source, unless its index is above all that t
   expect(source.seen.at(-1)?.url).toBe('/v1/kv/a?wait=60s&stale');
 });
 
+test.each([
+  ['/v1/event/list', 11],
+  ['/v1/event/list?name=deploy', 11],
+  ['/v1/kv/a?dc=other', 11],
+  ['/v1/catalog/nodes?datacenter=other', 11],
+  ['/v1/query/web/execute', 11],
+  ['/v1/catalog/nodes?dc=dc1', 5e15],
+  ['/v1/session/list', 5e15],
+])(
+  'after a high index at %s, the Raft index of the own datacenter is taken to be %d',
+  async (path, known) => {
+    source.set('a', 'one');
+    await get('/v1/kv/a');
+    source.bend = (_, res) => {
+      res.writeHead(200, { 'X-Consul-Index': String(5e15) }).end('[]');
+      return 'handled';
+    };
+    expect(await migrating.proxy?.ask({ method: 'GET', path, token: '' })).toMatchObject({ status: 200 });
+    expect(migrating.proxy?.highWater).toBe(known);
+  },
+);
+
+test('a blocking query keeps the hash of an event, and the higher index of another datacenter', async () => {
+  source.bend = (_, res) => {
+    res.writeHead(200, { 'X-Consul-Index': '900' }).end('[]');
+    return 'handled';
+  };
+  await get('/v1/kv/a?dc=other');
+  await get('/v1/kv/a?dc=other&index=900&wait=10ms');
+  await get('/v1/kv/a?index=1700000000000000&wait=10ms');
+  const indexes = source.seen.map(({ url }) => /index=(\d+)/.exec(url)?.[1]);
+  expect(new Set(indexes)).toEqual(new Set([undefined, '900']));
+  expect(migrating.proxy?.highestIndexAt('/v1/event/list')).toBe(Infinity);
+});
+
 test('a blocking query is given the longest time that the source may take', () => {
   const blocks = (query: string): number | undefined =>
     upstreamRequest(apiRequest('GET', `/v1/kv/a?${query}`), Infinity).blocksMs;
