@@ -20,21 +20,31 @@ const unitNs: Readonly<Record<string, number>> = {
 /** Upper bound of a Go duration in nanoseconds: 2^63. */
 const nsMax = 2 ** 63;
 
+/** Go has no such limit. The longest duration that Go writes has 25 characters. */
+const lengthMax = 1024;
+
+/** As in Go, further digits of a fraction are ignored. Hundreds of them would overflow a number. */
+const fractionDigitsMax = 19;
+
 /**
  * Parses what Go's `time.ParseDuration` parses (`"1h15m30.5s"`, `"-2ms"`, `"0"`).
  * The error is Go's text, as Consul passes it on to clients.
  */
 export function parseGoDuration(text: string): Result<Nanoseconds, string> {
-  const invalid = err(`time: invalid duration ${goQuote(text)}`);
+  if (text.length > lengthMax)
+    return err(
+      `time: invalid duration ${goQuote(text.slice(0, 20))}...: it has more than ${lengthMax} characters`,
+    );
+  const invalid = (): Result<Nanoseconds, string> => err(`time: invalid duration ${goQuote(text)}`);
   const sign = text.startsWith('-') ? -1 : 1;
   let rest = /^[-+]/.test(text) ? text.slice(1) : text;
   if (rest === '0') return ok(0);
-  if (rest === '') return invalid;
+  if (rest === '') return invalid();
   let total = 0;
   while (rest !== '') {
     const number = /^(\d*)(?:\.(\d*))?/.exec(rest) as RegExpExecArray;
     const [all, whole = '', fraction = ''] = number;
-    if (whole === '' && fraction === '') return invalid;
+    if (whole === '' && fraction === '') return invalid();
     rest = rest.slice(all.length);
     const unit = /^[^\d.]+/.exec(rest)?.[0];
     if (unit === undefined) return err(`time: missing unit in duration ${goQuote(text)}`);
@@ -44,8 +54,9 @@ export function parseGoDuration(text: string): Result<Nanoseconds, string> {
     }
     rest = rest.slice(unit.length);
     // As in Go, what is below a nanosecond is cut off.
-    total += Number(whole) * factor + Math.trunc(Number(fraction) * (factor / 10 ** fraction.length));
-    if (total >= nsMax) return invalid;
+    const digits = fraction.slice(0, fractionDigitsMax);
+    total += Number(whole) * factor + Math.trunc(Number(digits) * (factor / 10 ** digits.length));
+    if (total >= nsMax) return invalid();
   }
   return ok(total === 0 ? 0 : sign * total);
 }

@@ -8,7 +8,8 @@ export function parseUint64(text: string): Result<bigint, string> {
 /** Go's `strconv.ParseUint(text, 10, bits)`, with its error text. */
 export function parseGoUint(text: string, bits: number): Result<bigint, string> {
   if (!/^\d+$/.test(text)) return err(`strconv.ParseUint: parsing ${JSON.stringify(text)}: invalid syntax`);
-  const value = BigInt(text);
+  // The time to convert digits grows faster than their number, and 21 of them are out of range already.
+  const value = BigInt(text.replace(/^0+/, '').slice(0, 21));
   if (value >> BigInt(bits) > 0n)
     return err(`strconv.ParseUint: parsing ${JSON.stringify(text)}: value out of range`);
   return ok(value);

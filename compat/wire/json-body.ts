@@ -7,13 +7,10 @@ import { parseJson, type JsonValue } from './go-json.ts';
  * to clients.
  */
 export function decodeJsonBody(body: Uint8Array): Result<JsonValue, string> {
-  const text = decoder.decode(body);
-  const whole = parseJson(text);
+  const whole = parseJson(decoder.decode(body));
   if (whole.ok) return whole;
   const end = firstValueEnd(body);
-  if (!end.ok) return end;
-  const first = parseJson(decoder.decode(body.subarray(0, end.value)));
-  return first.ok ? first : err(whole.error);
+  return end.ok ? parseJson(decoder.decode(body.subarray(0, end.value))) : end;
 }
 
 /** Keeps a byte-order mark, which Go then refuses as an invalid character. */
@@ -112,7 +109,7 @@ class Scan {
   }
 
   space(): void {
-    while (!this.atEnd && ' \t\r\n'.includes(this.peek())) this.take();
+    this.#skip(spaces);
   }
 
   unexpected(context: string): string {
@@ -128,30 +125,15 @@ class Scan {
   }
 
   string(): boolean {
-    this.take();
-    for (;;) {
-      if (this.atEnd) return this.#fail('');
-      const char = this.peek();
-      if (char === '"') {
-        this.take();
-        return true;
-      }
-      if (char < ' ') return this.#fail('in string literal');
-      this.take();
-      if (char === '\\' && !this.#escape()) return false;
-    }
-  }
-
-  #escape(): boolean {
+    this.at = endOfValidText(this.#bytes, this.at + 1);
     const char = this.peek();
-    if (char === '' || !'"\\/bfnrtu'.includes(char)) return this.#fail('in string escape code');
+    if (char !== '"' && char !== '\\') return this.#fail('in string literal');
     this.take();
-    if (char !== 'u') return true;
-    for (let i = 0; i < 4; i++) {
-      if (!/^[0-9a-fA-F]$/.test(this.peek())) return this.#fail('in \\u hexadecimal character escape');
-      this.take();
-    }
-    return true;
+    if (char === '"') return true;
+    if (this.peek() !== 'u') return this.#fail('in string escape code');
+    this.take();
+    this.#skip(hexDigits);
+    return this.#fail('in \\u hexadecimal character escape');
   }
 
   #word(word: string): boolean {
@@ -184,12 +166,47 @@ class Scan {
   }
 
   #digits(): void {
-    while (isDigit(this.peek())) this.take();
+    this.#skip(decimalDigits);
+  }
+
+  #skip(set: ByteSet): void {
+    const bytes = this.#bytes;
+    let { at } = this;
+    while (at < bytes.length && set[bytes[at] as number] === 1) at += 1;
+    this.at = at;
   }
 
   #fail(context: string): false {
     this.problem = this.unexpected(context);
     return false;
+  }
+}
+
+/** Has 1 at the index of each of its bytes. */
+type ByteSet = Uint8Array;
+
+function byteSet(pattern: RegExp): ByteSet {
+  return Uint8Array.from({ length: 256 }, (_, byte) => Number(pattern.test(String.fromCharCode(byte))));
+}
+
+const spaces = byteSet(/[ \t\r\n]/);
+const decimalDigits = byteSet(/\d/);
+const hexDigits = byteSet(/[\da-f]/i);
+const unescaped = byteSet(/[ !#-[\]-\xff]/);
+const shortEscapes = byteSet(/["\\/bfnrt]/);
+const [backslash, letterU] = Buffer.from('\\u');
+
+/** Inside a string: the offset of its closing quote, of a control character, or of an invalid escape. */
+function endOfValidText(bytes: Uint8Array, from: number): number {
+  const is = (set: ByteSet, at: number): boolean => set[bytes[at] ?? 0] === 1;
+  for (let at = from; ;) {
+    while (at < bytes.length && unescaped[bytes[at] as number] === 1) at += 1;
+    if (bytes[at] !== backslash) return at;
+    if (is(shortEscapes, at + 1)) at += 2;
+    else if (bytes[at + 1] !== letterU) return at;
+    else if (is(hexDigits, at + 2) && is(hexDigits, at + 3) && is(hexDigits, at + 4) && is(hexDigits, at + 5))
+      at += 6;
+    else return at;
   }
 }
 

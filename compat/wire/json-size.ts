@@ -4,18 +4,16 @@
  */
 export const jsonValuesMax = 200_000;
 
-const [quote, backslash, comma, bracket, brace] = Buffer.from('"\\,[{');
-
 /** Whether a JSON text has more than `max` elements and fields, at all levels together. The text is not parsed, and may be invalid. */
 export function hasMoreValues(json: Uint8Array, max: number): boolean {
   if (json.length <= max) return false;
   let values = 0;
-  let isInString = false;
   for (let at = 0; at < json.length && values <= max; at++) {
     const byte = json[at];
-    if (byte === quote) isInString = !isInString;
-    else if (isInString) at += Number(byte === backslash);
-    else if (byte === comma || byte === bracket || byte === brace) values += 1;
+    // A comma, a bracket or a brace.
+    if (byte === 0x2c || byte === 0x5b || byte === 0x7b) values += 1;
+    else if (byte === 0x22)
+      for (at += 1; at < json.length && json[at] !== 0x22;) at += json[at] === 0x5c ? 2 : 1;
   }
   return values > max;
 }

@@ -113,3 +113,17 @@ describe("Go's durations", () => {
     );
   });
 });
+
+describe('a long duration', () => {
+  test('is refused above 1,024 characters, with an error that quotes only its beginning', () => {
+    expect(parseGoDuration('1s'.repeat(512))).toEqual({ ok: true, value: 512 * second });
+    expect(parseGoDuration('é'.repeat(5_000_000))).toEqual({
+      ok: false,
+      error: `time: invalid duration "${'\\xc3\\xa9'.repeat(20)}"...: it has more than 1024 characters`,
+    });
+  });
+
+  test('with hundreds of digits in its fraction is still a number', () => {
+    expect(parseGoDuration(`1.5${'0'.repeat(400)}s`)).toEqual({ ok: true, value: 1500 * ms });
+  });
+});
