@@ -50,11 +50,6 @@ export interface Gate {
   readonly redacted?: string;
   /** The gate is green and blocks nothing, but the operator should read `detail`. */
   readonly warns?: true;
-  /**
-   * What the step would open to everybody although Consul denies it: `app/*`, or `catalog`. `-override` does not skip such a
-   * gate. The command must name this value with `-opens`.
-   */
-  readonly opens?: string;
   /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */
   readonly passedBy?: 'skip' | 'nothing';
   /** The gate is red for something that has happened, and passes by this time (wall clock) unless it happens again. */

@@ -59,7 +59,6 @@ import { finishPanics } from './operators/panic.ts';
 import { openRehearsalCleanup } from './operators/rehearse.ts';
 import { aclOfPeers, serveAcl, someoneHasSource } from './acl/acl-of-peers.ts';
 import { aclOfSource } from './acl/acl-origin.ts';
-import { openPeers } from './acl/open-peers.ts';
 import { SourceAccess } from './acl/source-access.ts';
 import { openFleetVerdicts } from './acl/fleet-verdicts.ts';
 import { checkTakeOver } from './gates/take-over-check.ts';
@@ -159,7 +158,6 @@ export function openMigrator(
     proxy,
     identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     datacenters,
-    openGateways: openPeers(phases, peers),
     onAclChanged: (id) => access.expire(id),
     callerOf: (secret) => {
       const resolution = access.resolve(secret);
@@ -318,7 +316,7 @@ export function openMigrator(
       const lacksSource = !hasSource && phases.rules.some(({ phase }) => authorityOf(phase) === 'source');
       return lacksSource ? 'it has no migration.source, and Consul still owns data' : undefined;
     },
-    claimName: openNewHosts(context, peers),
+    claimName: openNewHosts(context),
     tombstonesNeededFrom: () => {
       const needed = [untoldRemovalsFrom(context, peers, exported), reverse.tombstonesNeededFrom()].filter(
         (index) => index !== undefined,

@@ -22,7 +22,6 @@ export const problemKinds = {
   clients: ['Clients may be harmed', true],
   consul: ['Consul', false],
   'other-cluster': ['Another cluster responds at the address of Consul', false],
-  'open-gateways': ['Open to everybody', false],
   gateway: ['A gateway does not respond', false],
 } as const satisfies Record<string, readonly [title: string, needsAttention: boolean]>;
 
@@ -68,7 +67,7 @@ function copierOf({ gateways, runner }: StatusBody): PartsStatus['tail'] {
 }
 
 function fleetProblems(status: StatusBody): readonly MigrationProblem[] {
-  const { rules, gateways, runner, withoutRunnerMs = 0, openGateways = [] } = status;
+  const { rules, gateways, runner, withoutRunnerMs = 0 } = status;
   if (rules.every(({ phase, rehearsal }) => phase === 'final' || rehearsal)) return [];
   const { paused, otherCluster, problem } = copierOf(status);
   const isNeeded = rules.some(({ phase }) => phase !== 'passthrough' && phase !== 'final');
@@ -86,10 +85,6 @@ function fleetProblems(status: StatusBody): readonly MigrationProblem[] {
         `another cluster responds at Consul's address (${otherCluster.found}), and nothing is replicated until that is settled`,
     ]),
     ...problemsOf('consul', [trouble && `the connection to Consul has a problem: ${trouble}`]),
-    ...problemsOf('open-gateways', [
-      openGateways.length > 0 &&
-        `${some(openGateways)} checks no permissions, although Consul has ACLs. Reverse replication waits until it is upgraded`,
-    ]),
     ...problemsOf(
       'gateway',
       gateways.map(

@@ -33,9 +33,6 @@ export function renderStatus(
       .flatMap(groupWarnings),
     ...policyWarnings(status, false),
     ...tombstoneNotes(status),
-    ...(status.Space?.NotEnforcedBy ?? []).map(
-      (name) => `${name} runs a release before 0.5, so its zones have no quotas and no disk reserve`,
-    ),
     ...regionalNote(status),
     ...textsOf(ofMigration, false),
   ];

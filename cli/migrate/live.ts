@@ -29,7 +29,6 @@ interface PhaseFlags extends MigrateFlags {
   readonly reason?: string;
   readonly skip?: readonly string[];
   readonly override?: boolean;
-  readonly opens?: string;
   readonly without?: readonly string[];
   readonly hold?: string;
   readonly evidence?: string;
@@ -124,13 +123,6 @@ function registerPhase(migrate: Command): void {
       )
       .addOption(
         textFlag(
-          'opens',
-          'what',
-          'Make the step though it opens this to everybody, as the gate access-control says. Needs -reason.',
-        ).hideHelp(),
-      )
-      .addOption(
-        textFlag(
           'evidence',
           'duration',
           'Gather evidence actively, and accept this much of it for a cutover. Default: report_window.',
@@ -160,7 +152,7 @@ Exit codes: 0 done, or a dry run whose gates are green or named by -skip; 1 refu
 or not yet applied by every gateway (the output says which); 2 usage.`,
     )
     .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
-      const { kind, dryRun, reason, skip, override, opens, without, hold, evidence } = flags;
+      const { kind, dryRun, reason, skip, override, without, hold, evidence } = flags;
       if (phase === 'cutover' && kind !== 'catalog' && dryRun !== true && flags.json !== true)
         console.log(`Warning: ${closeConnectionsText}`);
       if (flags.json !== true && (phase === 'shadow' || phase === 'local-reads'))
@@ -173,7 +165,7 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
         'Error stepping',
         'step',
         // JSON leaves out what is undefined.
-        { prefix, phase, kind, dryRun, reason, skip, override, opens, without, hold, evidence },
+        { prefix, phase, kind, dryRun, reason, skip, override, without, hold, evidence },
         renderStep,
         ({ result, gates, overridden }) =>
           result === 'would'

@@ -26,8 +26,7 @@ export function aclJoinProblem(
   if (!encrypted) return plaintextProblem;
   return enforcesAcls(tags)
     ? undefined
-    : 'this fleet has access control lists, which it would not enforce: set acl { enabled = true } there, with a version ' +
-        'that has it';
+    : 'this fleet has access control lists, which it would not enforce: set acl { enabled = true } there';
 }
 
 /** Why no token may be written now. */
@@ -37,18 +36,8 @@ export function writeProblem(fleet: FleetPort, isEncrypted: boolean): string | u
   if (open.length > 0) {
     return (
       `ACLs cannot be written before every gateway enforces them: ${open.join(', ')} would not. Set ` +
-      'acl { enabled = true } there, with a version that has it'
+      'acl { enabled = true } there'
     );
   }
   return others.length > 0 && !isEncrypted ? plaintextProblem : undefined;
-}
-
-/** Why imported ACLs cannot count on Consul's default policy: earlier releases go by their configuration alone. */
-export function adoptionProblem(fleet: FleetPort): string | undefined {
-  const older = otherMembers(fleet).filter(({ facts }) => facts.protocolMax < 3);
-  if (older.length === 0) return undefined;
-  return (
-    `${older.map(({ facts }) => facts.name).join(', ')} run an earlier release, which does not take over Consul's default ` +
-    'policy: upgrade them, or set acl { default_policy = "deny" } at all gateways'
-  );
 }

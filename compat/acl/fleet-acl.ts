@@ -1,6 +1,6 @@
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { AccessControl } from './access-control.ts';
-import { adoptionProblem, disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
+import { disabledProblem, plaintextProblem, writeProblem } from './admission.ts';
 import type { AgentTokens } from './agent-tokens.ts';
 import type { DefaultPolicy } from './authorizer.ts';
 import { bootstrapProblem, makeInitialToken, resetFile } from './bootstrap.ts';
@@ -204,11 +204,7 @@ export function openAcl(parts: AclParts): Acl {
     },
     policyWarnings: () => (isOn ? own : source).policyWarnings?.() ?? [],
     bootstrapProblem: () => bootstrapProblem(store, fleet),
-    writeProblem: () => {
-      if (!isEnabled()) return disabledProblem;
-      const isAdopted = !isOn && defaultPolicy !== config.fleetAcl.defaultPolicy;
-      return writeProblem(fleet, isEncrypted) ?? (isAdopted ? adoptionProblem(fleet) : undefined);
-    },
+    writeProblem: () => (isEnabled() ? writeProblem(fleet, isEncrypted) : disabledProblem),
     loginMethods: () => (loginMethods ??= openLoginMethods(parts)),
     ...resetFile(config),
   };

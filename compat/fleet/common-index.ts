@@ -1,6 +1,5 @@
 import { isFreshIndex } from '../../src/kernel/stamp.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import { orderedKeysProtocol } from '../../src/node/protocol.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 
@@ -11,12 +10,11 @@ import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
  * The keys of one zone come from one log at a time, and a gateway shows a key under its stamp only if it has all earlier entries
  * (`ReplicaCore.mergeScope`). So a stamp names one state of the zone, unless it is among the `AmbiguousStamps`.
  */
-export function isCommonIndex({ replica, swim }: GatewayMachine, scope: ReadScope, index: number): boolean {
+export function isCommonIndex({ replica }: GatewayMachine, scope: ReadScope, index: number): boolean {
   return (
     !isOfEveryGateway(scope) &&
     zonesInScope(replica.zones, scope).length === 1 &&
     !isFreshIndex(BigInt(index)) &&
-    replica.isUnambiguous(index) &&
-    swim.members().every(({ facts, state }) => state === 'left' || facts.protocolMax >= orderedKeysProtocol)
+    replica.isUnambiguous(index)
   );
 }

@@ -1,7 +1,6 @@
 import { stat, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
-import { recoveryProtocol } from '../../src/node/protocol.ts';
 import { diskTag, type Space } from '../../src/state/space.ts';
 import type { Metrics } from '../agent/metrics.ts';
 import type { SpaceStatus } from './space-status.ts';
@@ -77,12 +76,11 @@ export function watchDisk(
   return () => void (isStopped = true);
 }
 
-export function spaceStatus({ machine, port }: RunningFleet, space: Space): SpaceStatus {
+export function spaceStatus({ port }: RunningFleet, space: Space): SpaceStatus {
   const members = port
     .members('lan')
     .filter(isLive)
     .map(({ facts }) => facts);
-  const actors = new Set(machine.replica.zones.map(({ ownerId }) => machine.actorOf(ownerId)));
   return {
     LowDisks: members.flatMap(({ name, tags }) =>
       tags[diskTag] === undefined ? [] : { Name: name, Full: tags[diskTag] === 'full' },
@@ -92,9 +90,6 @@ export function spaceStatus({ machine, port }: RunningFleet, space: Space): Spac
       Bytes: space.usedBy(prefix),
       BytesMax: bytesMax,
     })),
-    NotEnforcedBy: members.flatMap(({ id, name, protocolMax }) =>
-      actors.has(id) && protocolMax < recoveryProtocol ? name : [],
-    ),
   };
 }
 

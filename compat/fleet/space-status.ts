@@ -2,8 +2,6 @@
 export interface SpaceStatus {
   readonly LowDisks: readonly { readonly Name: string; readonly Full: boolean }[];
   readonly Quotas: readonly { readonly Prefix: string; readonly Bytes: number; readonly BytesMax: number }[];
-  /** Owners and leaders of an earlier release. */
-  readonly NotEnforcedBy: readonly string[];
 }
 
 const quotaShareWorrying = 0.8;

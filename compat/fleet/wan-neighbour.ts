@@ -1,6 +1,5 @@
 import { shuffled } from '../../src/kernel/shuffle.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
-import { sharingProtocol } from '../../src/node/protocol.ts';
 import type { CallService } from '../../src/node/requests/rpc-messages.ts';
 import { hashText } from '../../src/replication/hash.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
@@ -129,7 +128,7 @@ export class WanNeighbour {
     const self = this.#fleet.self('lan').facts.id;
     const all = this.#fleet
       .members('lan')
-      .filter(({ facts }) => facts.id !== self && facts.protocolMax >= sharingProtocol)
+      .filter(({ facts }) => facts.id !== self)
       .filter((member) => isLive(member) && Number(member.facts.tags['wan_join_port'] ?? 0) > 0);
     const alive = all.filter(({ state }) => state === 'alive');
     return alive.length > 0 ? alive : all;

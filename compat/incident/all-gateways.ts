@@ -1,6 +1,5 @@
 import * as z from 'zod/mini';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { incidentProtocol } from '../../src/node/protocol.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { isLive } from '../fleet/member-status.ts';
 
@@ -44,10 +43,9 @@ export class AllGateways {
     const fleet = this.#fleet;
     const [replies, missed] = [new Map<string, T>(), [] as string[]];
     const ask = async (member: ReturnType<GossipFleet['self']>): Promise<unknown> => {
-      const { id, protocolMax } = member.facts;
+      const { id } = member.facts;
       if (id === fleet.self('lan').facts.id) return this.#serve(call);
       if (!isLive(member)) throw new Error('it has failed');
-      if (protocolMax < incidentProtocol) throw new Error('it runs a release before 0.7');
       const result = await fleet.call(id, 'incident', pack(call), waitMs[call.kind]);
       if (!result.ok) throw new Error(result.error);
       return unpack(result.body);

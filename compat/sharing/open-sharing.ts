@@ -1,6 +1,5 @@
 import { randomUUID } from 'node:crypto';
 import type { Log } from '../../src/io/host/logging.ts';
-import { sharingProtocol } from '../../src/node/protocol.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
 import type { BudgetSettings } from '../../src/sharing/budgets.ts';
@@ -66,8 +65,7 @@ export function openSharing(parts: SharingParts): Sharing {
   const { view } = replica;
   const wallMs = (): number => Date.now();
   const calls = watchedCalls(fleet, 'wan');
-  const sharers = (datacenter: string): readonly MemberView[] =>
-    calls.ordered(gatewaysIn(fleet, datacenter).filter(({ facts }) => facts.protocolMax >= sharingProtocol));
+  const sharers = (datacenter: string): readonly MemberView[] => calls.ordered(gatewaysIn(fleet, datacenter));
   const ports: CopyPorts = {
     view,
     scheduler,

@@ -9,7 +9,6 @@ import { stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { copyWithoutAcls } from '../../src/io/store/sqlite/archive-copy.ts';
 import { must } from '../../src/kernel/assert.ts';
-import { recoveryProtocol } from '../../src/node/protocol.ts';
 import { stages, type RestorePart } from '../../src/state/restore/parts.ts';
 import type { Restored } from '../../src/state/restore/restore.ts';
 import { externalNodes } from '../../src/state/zones/zones.ts';
@@ -30,8 +29,6 @@ export function ownersProblem({ machine, port }: RunningFleet): string | undefin
     const start = `nothing was restored: ${zoneText(prefix)} is owned by ${owner || ownerId}`;
     if (actor === undefined || !machine.isReachable(ownerId))
       return `${start}, which is not reachable. Start it, or take its zones over`;
-    if (actor.protocolMax < recoveryProtocol)
-      return `${start}, and ${actor.name} runs a release before 0.5. Upgrade it first`;
   }
   return undefined;
 }

@@ -1,5 +1,5 @@
 import { noSeat, seatTag } from '../../src/node/groups/group-forming.ts';
-import { protocolMax, protocolMin, sharingProtocol } from '../../src/node/protocol.ts';
+import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import type { Store } from '../../src/state/store.ts';
 import type { MemberFacts } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
@@ -8,7 +8,6 @@ import { serverTag } from '../../compat/acl/servers.ts';
 import { serverTags } from '../../compat/agent/server-tags.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
-import { followsOf } from '../../src/state/sharing/settings.ts';
 import { agentTags } from '../../compat/light/gateway-facts.ts';
 
 /** What this gateway tells the other members about itself. */
@@ -39,16 +38,9 @@ export function selfFacts(
 
 /** Why a gateway may not join the pool of this datacenter; undefined when it may. */
 export function joinProblem(
-  { datacenter, tags, ...facts }: MemberFacts,
+  { datacenter, tags }: MemberFacts,
   here: { readonly datacenter: string; readonly store: Store; readonly isEncrypted: boolean },
 ): string | undefined {
-  if (
-    datacenter === here.datacenter &&
-    facts.protocolMax < sharingProtocol &&
-    followsOf(here.store).length > 0
-  ) {
-    return 'this datacenter has read-only copies from others, and its version would accept writes to them: upgrade it';
-  }
   if (datacenter === here.datacenter) return aclJoinProblem(here.store, tags, here.isEncrypted);
   return `it is of datacenter ${JSON.stringify(datacenter)}, this is ${JSON.stringify(here.datacenter)}: datacenters meet with "join -wan"`;
 }

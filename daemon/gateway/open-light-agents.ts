@@ -39,9 +39,6 @@ export interface LightAgentParts {
   readonly log: Logger;
 }
 
-/** Gateways of earlier versions would copy Consul's node over that of a light agent, or deregister it. */
-const protocolMin = 3;
-
 /** Lets light agents attach to this gateway. */
 export function openLightAgents(parts: LightAgentParts): LightAgents {
   const { config, view, replica, loop, fleet, agent, access, interceptor, source, log } = parts;
@@ -103,11 +100,5 @@ function ownCoordinate(fleet: FleetPort): NonNullable<ReturnType<FleetPort['coor
 function problemOf(fleet: FleetPort): string | undefined {
   const self = fleet.self('lan');
   if (!isLive(self)) return 'this gateway is leaving';
-  if (fleet.waiting !== '') return fleet.waiting;
-  const older = fleet
-    .members('lan')
-    .filter(({ facts, state }) => state !== 'left' && facts.protocolMax < protocolMin);
-  if (older.length === 0) return undefined;
-  const names = older.map(({ facts }) => facts.name).toSorted();
-  return `light agents need a newer version on all gateways: upgrade ${names.join(', ')}, or remove failed ones with force-leave`;
+  return fleet.waiting === '' ? undefined : fleet.waiting;
 }

@@ -6,7 +6,7 @@ import { getAcl } from '../../src/state/acl/values.ts';
 import { aclPauseMsMax, authorityOf, clientRules } from '../../src/state/migration/phases.ts';
 import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
 import { topic } from '../../src/state/topics.ts';
-import { askAll, failuresOf, olderAmong, serve } from '../calls/calls.ts';
+import { askAll, failuresOf, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 
@@ -126,7 +126,7 @@ export class AclPause {
         ? undefined
         : { status: 409, body: { unconfirmed } };
     };
-    // An earlier release could not decode the command, so the gateways are asked before it.
+    // The gateways are asked first, so that a dry run finds one that is down, and no pause begins in vain.
     const unable =
       (await this.#confirm('', without)) ?? (skipsSecondaries ? undefined : await confirmAbroad());
     if (unable !== undefined || dryRun) return unable ?? none;
@@ -141,12 +141,6 @@ export class AclPause {
   async #confirm(id: string, without: readonly string[]): Promise<MigrationAnswer | undefined> {
     const members = this.#gateway.gateways().filter(({ nodeName }) => !without.includes(nodeName));
     const answers = await askAll(this.#gateway, members, calls.aclsPaused, { id, waitMs: confirmMs });
-    const older = olderAmong(answers);
-    if (older.length > 0)
-      return {
-        status: 409,
-        body: `${older.join(', ')} cannot hold writes of ACLs: upgrade every gateway first`,
-      };
     const failures = failuresOf(answers).map(({ why }) => why);
     const remedy =
       'Start that gateway, remove it with "grapevine force-leave", or give "grapevine migrate finish" its name with -without';

@@ -20,8 +20,6 @@ export type VerdictsFact =
       readonly failures: readonly string[];
       /** Accessor ids of Consul's tokens that no gateway has seen, and whose secrets it therefore does not have. */
       readonly unchecked: readonly string[];
-      /** Gateways of earlier releases, which cannot compare. */
-      readonly olderGateways: readonly string[];
       readonly isPartial: boolean;
     };
 
@@ -42,24 +40,12 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
     ageMsMax: number,
     without: readonly string[],
   ): Promise<VerdictsFact> => {
-    const failures: string[] = [];
-    const olderGateways: string[] = [];
     const asked = gateway.gateways().filter(({ alive, nodeName }) => alive && !without.includes(nodeName));
     const answers = await askAll(gateway, asked, calls.aclVerdicts, { acl, ageMsMax });
-    for (const { nodeName, why } of failuresOf(answers)) {
-      if (why.includes(`does not know "${calls.aclVerdicts.topic}"`)) olderGateways.push(nodeName);
-      else failures.push(why);
-    }
+    const failures = failuresOf(answers).map(({ why }) => why);
     const found = [...repliesOf(answers)].map(([name, findings]) => ({ gateway: name, ...findings }));
     for (const { gateway: name, failed } of found)
       failures.push(...failed.map(({ accessorId, why }) => `token ${accessorId} at ${name}: ${why}`));
-    // Older gateways enforce what the fleet has stored, which an older copier takes from the asked agent.
-    const stored = phases.source?.acl;
-    if (olderGateways.length > 0 && stored !== acl) {
-      failures.push(
-        `${olderGateways.join(', ')} take Consul's default policy for ${stored ?? 'unknown'}, and its servers ${acl}: upgrade them`,
-      );
-    }
     const checked = new Set(found.flatMap((each) => each.checked));
     return {
       kind: 'compared',
@@ -69,7 +55,6 @@ export function openFleetVerdicts(context: PartContext, check: VerdictCheck): As
       ),
       failures,
       unchecked: all.filter((accessorId) => !checked.has(accessorId)).toSorted(),
-      olderGateways,
       isPartial: found.some(({ isPartial }) => isPartial),
     };
   };

@@ -61,7 +61,7 @@ const seenMax = 50_000;
 /**
  * Resolves tokens by Consul's ACLs (rule A1).
  *
- * Whether Consul has ACLs, and their default policy, is stored in a replicated register. Earlier releases stored there what the
+ * Whether Consul has ACLs, and their default policy, is stored in a replicated register. A register from an old release may hold what the
  * asked agent reported about itself, which may differ from the servers. So a gateway has Consul confirm a stored `off` or
  * `allow`, and applies the stricter of the two (rule A2). While Consul does not respond, the stored value applies, because Consul
  * may have been turned off.
@@ -179,7 +179,7 @@ export class SourceAccess implements AccessControl {
     return this.#asked;
   }
 
-  /** The first release stored no setting and enforced none. The agent's own setting is used until the servers respond. */
+  /** Data of release 0.1 has no setting. The agent's own setting is used until the servers respond. */
   get #stored(): SourceAcl | undefined {
     const { source } = this.#options.phases;
     return source?.acl ?? (source !== undefined && this.#agentHasNoAcls ? 'off' : undefined);
@@ -192,7 +192,7 @@ export class SourceAccess implements AccessControl {
     return stored === 'deny' || found === 'off' ? stored : found;
   }
 
-  /** Whether an older version, which enforced no ACLs, ended the migration: Consul may be gone, so nothing is enforced. */
+  /** Whether the stored migration was finished by release 0.1, which enforced no ACLs: Consul may be gone, so nothing is enforced. */
   get #endedUnenforced(): boolean {
     const { phases, hasSource } = this.#options;
     const { rules } = phases;
@@ -213,7 +213,7 @@ export class SourceAccess implements AccessControl {
       ...lasting,
       downPolicy: isAsync ? 'async-cache' : 'extend-cache',
       store: this.#notingStore(),
-      // Policies are scoped by Consul's name for the datacenter. A fleet of an earlier release may have another.
+      // Policies are scoped by Consul's name for the datacenter. The stored data of an old fleet may have another.
       datacenter: storedDatacenter(phases.source) ?? gateway.datacenter,
       defaultPolicy: acl,
       monoMs: gateway.clock.monoMs,

@@ -62,11 +62,9 @@ function disagreementText(found: Compared['disagreements'][number], markName: Ma
   return `${who}, ${what}: ${verdicts}${refusal === '' ? '' : ` (${mark(refusal)})`}`;
 }
 
-function notes({ unchecked, olderGateways, isPartial }: Compared): readonly string[] {
+function notes({ unchecked, isPartial }: Compared): readonly string[] {
   return [
     unchecked.length > 0 && `Not checked, since no gateway has seen them in use: ${some(unchecked, ', ')}`,
-    olderGateways.length > 0 &&
-      `Not checked, since they run an earlier release: ${some(olderGateways, ', ')}`,
     isPartial &&
       'Only keys were compared in full, since the asked agent may have another default policy than the servers: name ' +
         'a server in migration.source, and give the migration token agent:read',

@@ -5,7 +5,7 @@ import { callLong, serveLong } from './long-call.ts';
 
 // Calls between the migrations of gateways. Each call is declared once, in table.ts, with its topic, the schemas of its
 // request and reply, and its time limit. `serve` validates every request and `ask` every reply, so no handler and no caller
-// sees an unchecked message. A gateway may be down or of an earlier release: each caller decides what a missing reply means.
+// sees an unchecked message. A gateway may be down, or of the last release and lack a new call: each caller decides what a missing reply means.
 
 export interface Call<Request extends z.ZodType = z.ZodType, Reply extends z.ZodType = z.ZodType> {
   /** The name on the wire. */
@@ -74,11 +74,6 @@ export async function askAbroad<Request extends z.ZodType, Reply extends z.ZodTy
   );
 }
 
-/** Whether `askAbroad` has failed at a gateway of 0.6 or earlier, which serves no call of another datacenter. */
-export function isOlderAbroad(error: unknown): boolean {
-  return errorText(error).includes('a migration is a matter of one datacenter');
-}
-
 /**
  * Calls several gateways at once, and returns a response for each, in their order. Never rejects. A failed gateway is not called,
  * because every status and report would then wait for the time limit.
@@ -111,13 +106,6 @@ export function failuresOf(
   answers: readonly Answer<unknown>[],
 ): readonly { readonly nodeName: string; readonly why: string }[] {
   return answers.flatMap((each) => (each.ok ? [] : [{ nodeName: each.member.nodeName, why: each.why }]));
-}
-
-/** The gateways among these answers that do not know the call, because they run an earlier release. */
-export function olderAmong(answers: readonly Answer<unknown>[]): readonly string[] {
-  return failuresOf(answers)
-    .filter(({ why }) => why.includes('it does not know "'))
-    .map(({ nodeName }) => nodeName);
 }
 
 /** All live gateways, including this one. */

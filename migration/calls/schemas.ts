@@ -2,7 +2,7 @@ import { z } from 'zod';
 import { uncopiedReasons } from '../consul/rules/uncopied-keys.ts';
 import { problemKinds } from '../ports/problem.ts';
 
-// The larger schemas of the calls in table.ts, and the parts that several calls share. Gateways of earlier releases send and
+// The larger schemas of the calls in table.ts, and the parts that several calls share. Gateways of the last release send and
 // read these messages too: add a field only with a default or as optional, and never rename one.
 
 export const prefixSchema = z.string().max(64 * 1024);
@@ -26,7 +26,7 @@ export const pauseReplySchema = z.object({
   /** Of the groups that the gateway leads. */
   groupHeads: headsSchema.optional(),
   highestIndex: z.number(),
-  /** Whether the gateway had no pause under this id when it was asked. Earlier releases leave it out. */
+  /** Whether the gateway had no pause under this id when it was asked. */
   isNew: z.boolean().optional(),
 });
 export type PauseReply = z.infer<typeof pauseReplySchema>;
@@ -35,18 +35,10 @@ export type PauseReply = z.infer<typeof pauseReplySchema>;
 export const peerFactsSchema = z.object({
   nodeId: z.string().max(64),
   hasSource: z.boolean(),
-  /** Whether it enforces Consul's ACLs. Gateways of earlier releases do not, and do not say so. */
-  enforcesAcl: z.boolean().default(false),
-  /** Whether it copies prepared queries with the catalog. Gateways of earlier releases do not, and do not say so. */
-  copiesQueries: z.boolean().default(false),
-  /** Whether held locks cross a cutover at it. Gateways of earlier releases do not say so. */
-  keepsLocks: z.boolean().default(false),
-  /** Whether it knows hosts that have kept their nodes at Consul. Gateways of earlier releases do not say so. */
-  keepsNodes: z.boolean().optional(),
   /** It is on a swapped server whose Consul is down. */
   lacksConsul: z.boolean().optional(),
-  /** Of the copier: Consul was told of all deregistrations below this index. Gateways of earlier releases do not say so. */
-  catalogTold: z.number().optional(),
+  /** Of the copier: Consul was told of all deregistrations below this index. */
+  catalogTold: z.number(),
   /** The rules that the gateway acts on. */
   rules: z
     .array(
@@ -113,7 +105,6 @@ export const ownGateFactsSchema = z.object({
       itemsPerSecond: z.number(),
       lagMs: z.number().or(z.literal(Infinity)),
       lagCause: maybe(z.string().max(64)).optional(),
-      /** Left out by a copier of release 0.5. */
       auditAgeMs: maybe(z.number()).optional(),
       etaMs: maybe(z.number()),
       throttledBy: z.array(text).max(100).readonly(),
@@ -138,7 +129,7 @@ export const gatewayFactsSchema = z.object({
   /** Told by the copier alone, as the next two; null: by another gateway, or not known yet. */
   lagP99Ms: z.number().nullable(),
   heldLocks: z.number().nullable(),
-  /** When the lag last exceeded its default limit. Earlier releases leave this and the next three out. */
+  /** When the lag last exceeded its default limit. */
   lastLateMs: z.number().nullish(),
   /** What mostly caused that lag: a `LagCause`. */
   lagCause: z.string().max(64).nullish(),
@@ -146,7 +137,7 @@ export const gatewayFactsSchema = z.object({
   lastBypassMs: z.number().nullish(),
   /** The `-evidence` of a command that is making steps through this gateway. */
   evidenceMs: z.number().positive().nullish(),
-  /** Keys of the rules below the prefix whose reads are compared. Earlier releases leave it out. */
+  /** Keys of the rules below the prefix whose reads are compared. */
   keys: z.number().nullish(),
   /** Trouble with replication, of each rule. */
   copyTroubles: z.array(z.string().max(problemLengthMax)).max(1000).nullish(),
@@ -155,7 +146,7 @@ export const gatewayFactsSchema = z.object({
   usedEndpoints: z.record(z.string().max(1024), z.number()),
   /** Contested keys. */
   quarantined: z.number(),
-  /** The first of them. Earlier releases leave it out. */
+  /** The first of them. */
   contestedKeys: z.array(z.string()).max(100).optional(),
   /** Keys that were written directly at Consul, while writes went to both sides, as any gateway found. */
   bypass: z.number(),
@@ -187,7 +178,7 @@ export const rehearsalSchema = z.object({
   term: z.number(),
   /** What was done, or what went wrong. */
   text: z.string().max(4096),
-  /** The gateway that rehearsed; older versions leave it out. */
+  /** The gateway that rehearsed. A stored rehearsal may lack it. */
   by: z.string().max(256).optional(),
 });
 

@@ -3,7 +3,6 @@ import { sourceAcls } from '../../src/state/migration/phases.ts';
 import { checkMsMax, findingsForm } from '../acl/verdict-check.ts';
 import { partSchema } from '../report/evidence/snapshot.ts';
 import { evidenceRequestSchema, restartSchema } from '../report/shadow/evidence-schema.ts';
-import { shadowLimits } from '../report/shadow/limits.ts';
 import { rowsMax, tiesMax } from '../../compat/incident/clients/usage.ts';
 import { displacedHostForm } from '../../compat/light/displaced-host.ts';
 import { usesModel } from '../report/usage/usage-model.ts';
@@ -61,16 +60,13 @@ const waitMs = z.number().min(0).max(600_000);
 const marginMs = 2000;
 const waitAndMargin = (request: { readonly waitMs: number }): number => request.waitMs + marginMs;
 
-const departures = z.array(z.object({ key: label, value: z.string() })).readonly();
-/** See `apiPortsOf`. Release 0.6 leaves it out. */
+/** See `apiPortsOf`. */
 const apiPorts = z.array(label).readonly().nullish();
 const consulSettings = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('read'),
-    /** In the keys that release 0.6 knows. It would refuse any other key that it finds here. */
-    departures,
-    /** In all keys. Release 0.6 leaves it out. */
-    allDepartures: departures.optional(),
+    /** The settings in which Consul departs from its default. */
+    allDepartures: z.array(z.object({ key: label, value: z.string() })).readonly(),
     apiPorts,
     hasDefaultToken: z.boolean(),
   }),
@@ -197,8 +193,6 @@ export const calls = {
     }),
     reply: z.object({
       drained: z.boolean(),
-      /** Always 0. The first release requires it. */
-      differing: z.number().optional(),
       /** Keys that were written directly at Consul. */
       contested: count.default(0),
     }),
@@ -225,8 +219,6 @@ export const calls = {
     request: z.object({ ageMsMax: z.number().min(0), waitMs }),
     reply: z.object({
       setKeys: z.array(label).readonly(),
-      /** False for release 0.6, whose `setKeys` lack the keys that it does not compare. */
-      knowsAllKeys: z.boolean().default(false),
       apiPorts,
       /** Clients have resolved `consul.service.consul` lately. */
       resolvesConsul: z.boolean().default(false),
@@ -264,8 +256,8 @@ export const calls = {
           }),
         )
         .readonly(),
-      /** The servers whose metrics the gateway reads. Release 0.6 leaves it out. */
-      watched: z.array(label).readonly().default([]),
+      /** The servers whose metrics the gateway reads. */
+      watched: z.array(label).readonly(),
       /** What could not be checked, in sentences. */
       unseen: z.array(z.string()).readonly(),
     }),
@@ -294,7 +286,7 @@ export const calls = {
     request: z.object({
       /** `stamp`: Consul's index of the write. Null: the writer does not know it, or the path is a deleted tree. */
       paths: z.array(z.object({ path: z.string(), isTree: z.boolean(), stamp: z.number().nullable() })),
-      /** The versions that the writer has of what was written. Releases before 0.5 neither send nor read this, or `isCatalog`. */
+      /** The versions that the writer has of what was written. */
       rows: z
         .array(
           z.object({
@@ -347,7 +339,7 @@ export const calls = {
     isLong: true,
   }),
 
-  /** Replies once the gateway holds the writes of ACLs for this pause, and none is under way. An empty id only asks whether it can. */
+  /** Replies once the gateway holds the writes of ACLs for this pause, and none is under way. An empty id only asks whether it responds. */
   aclsPaused: call({
     topic: 'acls-paused',
     request: z.object({ id: pauseId, waitMs }),
@@ -392,7 +384,7 @@ export const calls = {
     reply: z.object({
       status: z.number(),
       body: z.unknown(),
-      /** The gateway is not responsible, and did nothing: the request may be repeated. Earlier releases leave it out. */
+      /** The gateway is not responsible, and did nothing: the request may be repeated. */
       isMisdirected: z.boolean().optional(),
       /** As in `MigrationAnswer`. */
       isPassing: z.boolean().optional(),
@@ -538,13 +530,6 @@ export const calls = {
     }),
     limitMs: () => 5000,
   }),
-  /** A digest of the gateway's version of a key. */
-  keyDigest: call({
-    topic: 'key-digest',
-    request: z.object({ key }),
-    reply: z.object({ digest: z.string().max(64) }),
-    limitMs: () => 2000,
-  }),
   /** The changes that a gateway has made since the cursor. Times other than `fleetMs` are monotonic ones of that gateway. */
   changes: call({
     topic: 'changes',
@@ -581,19 +566,6 @@ export const calls = {
     }),
     limitMs: () => 8000,
   }),
-  /** For each key: whether the gateway has this version, and for how long. */
-  peek: call({
-    topic: 'peek',
-    request: z.object({
-      keys: z.array(z.object({ key, version: z.number().nonnegative() })).max(shadowLimits.watchedMax),
-    }),
-    reply: z.object({
-      keys: z
-        .array(z.object({ here: z.boolean(), sinceMs: z.number().nonnegative().nullable() }))
-        .max(shadowLimits.watchedMax),
-    }),
-    limitMs: () => 2000,
-  }),
   /** For each key: the latest write that the gateway made at Consul, up to the index. */
   latestWrites: call({
     topic: 'bypass-known',
@@ -603,7 +575,7 @@ export const calls = {
         index: z.number(),
         deleted: z.boolean(),
         open: z.boolean(),
-        /** The gateway wrote the key without learning the index. Earlier releases leave this and the next out. */
+        /** The gateway wrote the key without learning the index. */
         mayBeOwn: z.boolean().optional(),
         /** For how long it has remembered its writes. */
         runningMs: z.number().optional(),

@@ -1,5 +1,6 @@
 import { inTime } from '../../src/kernel/clock.ts';
-import { askAll, failuresOf, liveGateways, olderAmong, repliesOf, serve } from '../calls/calls.ts';
+import { consulSettingsFields, settingsFlags } from '../../src/kernel/last-release.ts';
+import { askAll, failuresOf, liveGateways, repliesOf, serve } from '../calls/calls.ts';
 import { calls, type ConsulSettings } from '../calls/table.ts';
 import { readConsulSettings } from '../consul/read/read-settings.ts';
 import { setKeysOf, settingOf } from '../consul/rules/agent-settings.ts';
@@ -20,7 +21,7 @@ export function serveSettings(
   serve(gateway, calls.settings, async ({ ageMsMax, waitMs }) => {
     const own = {
       setKeys: setKeysOf(settings.isSet),
-      knowsAllKeys: true,
+      ...settingsFlags,
       apiPorts: settings.apiPorts ?? null,
       resolvesConsul: gateway.clock.monoMs() - (evidence.resolvedConsulMs?.() ?? -Infinity) < resolverMs,
       servesAnonymous: settings.acl.defaultToken === '' && servesAnonymous(),
@@ -35,54 +36,42 @@ export function serveSettings(
       ).finally(() => (isReading = false));
       last = { atMs: nowMs, reading: reading.then((read) => (known = read)) };
     }
-    return { ...own, consul: (await inTime(gateway.clock, waitMs, last.reading)) ?? known };
+    const read = (await inTime(gateway.clock, waitMs, last.reading)) ?? known;
+    return { ...own, consul: { ...consulSettingsFields, ...read } };
   });
 }
 
 /** The settings in which Consul departs from its default, and which the operator has not set at some gateway. */
 export async function compareSettings(
-  { gateway, phases }: PartContext,
+  { gateway }: PartContext,
   request: { readonly ageMsMax: number; readonly waitMs: number },
   without: readonly string[] = [],
 ): Promise<SettingsStatus> {
   const asked = liveGateways(gateway).filter(({ nodeName }) => !without.includes(nodeName));
   const answers = await askAll(gateway, asked, calls.settings, request);
   const told = [...repliesOf(answers)];
-  const older = olderAmong(answers);
   const consul = told.flatMap(([, reply]) => reply.consul ?? [])[0];
-  const silent = failuresOf(answers).filter(({ nodeName }) => !older.includes(nodeName));
-  const partial = told.filter(([, { knowsAllKeys }]) => !knowsAllKeys).map(([name]) => name);
+  const silent = failuresOf(answers);
   const unchecked = [
-    ...(partial.length > 0 ? [`${partial.join(', ')} run release 0.6, which compares fewer keys`] : []),
-    ...(older.length > 0 ? [`${older.join(', ')} run an earlier release`] : []),
     ...silent.map(({ why }) => why),
-    ...(consul === undefined && older.length === 0 ? ['no gateway has read them at Consul'] : []),
+    ...(consul === undefined ? ['no gateway has read them at Consul'] : []),
     ...(consul === undefined || consul.kind === 'read' ? [] : [consul.why]),
   ];
-  const isPending =
-    silent.length > 0 || (consul === undefined ? older.length === 0 : consul.kind === 'silent');
+  const isPending = silent.length > 0 || consul === undefined || consul.kind === 'silent';
   if (consul?.kind !== 'read') return { missing: [], unchecked, isPending, lostDefaultToken: false };
-  const unset = (consul.allDepartures ?? consul.departures)
+  const unset = consul.allDepartures
     .map((departure) => ({
       ...departure,
-      gateways: told
-        .filter(([, { knowsAllKeys }]) => knowsAllKeys || settingOf(departure.key)?.isOfFirstList)
-        .filter(([, { setKeys }]) => !setKeys.includes(departure.key))
-        .map(([name]) => name),
+      gateways: told.filter(([, { setKeys }]) => !setKeys.includes(departure.key)).map(([name]) => name),
     }))
     .filter(({ gateways }) => gateways.length > 0);
   const lostDefaultToken = consul.hasDefaultToken && told.some(([, { servesAnonymous }]) => servesAnonymous);
-  // An upgrade of the gateways must not stop a migration that is under way.
-  const missing = unset.filter(({ key }) => {
-    const setting = settingOf(key);
-    return setting?.refuses && (setting.isOfFirstList || phases.source?.comparesAllSettings);
-  });
+  const missing = unset.filter(({ key }) => settingOf(key)?.refuses);
   const advised = unset.filter((each) => !missing.includes(each));
   const ports = [...new Set(consul.apiPorts)].filter((port) =>
     told.some(([, { apiPorts }]) => apiPorts?.includes(port) === false),
   );
-  const refuses =
-    phases.source?.comparesAllSettings === true && told.some(([, { resolvesConsul }]) => resolvesConsul);
+  const refuses = told.some(([, { resolvesConsul }]) => resolvesConsul);
   return {
     ...(ports.length > 0 && { closedPorts: { ports, refuses } }),
     missing,

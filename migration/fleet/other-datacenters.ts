@@ -1,12 +1,11 @@
-import { z } from 'zod';
 import { bytesEqual, encode } from '../../src/kernel/codec.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import { Task } from '../../src/kernel/task.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { authorityOf, clientRules, phases } from '../../src/state/migration/phases.ts';
+import { authorityOf, clientRules } from '../../src/state/migration/phases.ts';
 import { migrationSource, sourceKey } from '../../src/state/migration/rules.ts';
-import { askAbroad, isOlderAbroad, serve } from '../calls/calls.ts';
+import { askAbroad, serve } from '../calls/calls.ts';
 import { SharedValue } from '../calls/shared-value.ts';
 import { calls } from '../calls/table.ts';
 import {
@@ -20,11 +19,6 @@ import type { PartContext } from '../ports/parts.ts';
 
 /** How often the WAN pool is looked at, and how often a datacenter is called although nothing has changed here. */
 const [lookMs, callEveryMs] = [1000, 10_000];
-
-const statusForm = z.object({
-  ownAcls: z.boolean().optional(),
-  rules: z.array(z.object({ phase: z.enum(phases), sinceMs: z.number(), rehearsal: z.boolean().optional() })),
-});
 
 /**
  * Keeps on disk how far the other datacenters have migrated, because a restart during a cut leaves the WAN pool empty. Two
@@ -104,9 +98,9 @@ export class OtherDatacenters {
 
   /** Exchanges the progress with a datacenter now. If that fails, what was heard last stands. */
   async refresh(name: string): Promise<void> {
-    const theirs = await askAbroad(this.#context.gateway, name, calls.datacenterProgress, this.own())
-      .catch((error: unknown) => (isOlderAbroad(error) ? this.#fromStatus(name) : undefined))
-      .catch(() => undefined);
+    const theirs = await askAbroad(this.#context.gateway, name, calls.datacenterProgress, this.own()).catch(
+      () => undefined,
+    );
     if (theirs !== undefined) await this.#hear(theirs);
   }
 
@@ -146,24 +140,6 @@ export class OtherDatacenters {
       if (!joined.includes(each.name) && this.#dueMs.delete(each.name))
         await this.#hear({ ...each, isGone: true });
     return lookMs;
-  }
-
-  /** Gateways up to 0.6 tell their phases only in their status, to the migration token. */
-  async #fromStatus(name: string): Promise<DatacenterProgress | undefined> {
-    const { gateway, consul } = this.#context;
-    const reply = consul && (await gateway.wan?.ask(name, consul.token)?.('/v1/grapevine/migration/status'));
-    if (reply?.status !== 200) return undefined;
-    const status = statusForm.parse(JSON.parse(Buffer.from(reply.body).toString()));
-    const rules = status.rules.filter(({ rehearsal }) => rehearsal !== true);
-    return {
-      name,
-      cutover: {
-        isMade: rules.length === 0 || rules.some(({ phase }) => authorityOf(phase) === 'here'),
-        stamp: 1000 * Math.max(0, ...rules.map(({ sinceMs }) => sinceMs)),
-      },
-      acls: { state: status.ownAcls === true && rules.length > 0 ? 'imported' : 'consul', stamp: 0 },
-      isGone: false,
-    };
   }
 }
 

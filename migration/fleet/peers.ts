@@ -1,3 +1,4 @@
+import { peerFlags } from '../../src/kernel/last-release.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { MigrationKind } from '../../src/state/migration/phases.ts';
 import type { GatewayMember, GatewayPort } from '../ports/gateway-port.ts';
@@ -54,10 +55,7 @@ export class Peers {
     return {
       nodeId: gateway.nodeId,
       hasSource,
-      enforcesAcl: true,
-      copiesQueries: true,
-      keepsLocks: true,
-      keepsNodes: true,
+      ...peerFlags,
       ...(lacksConsul?.() === true && { lacksConsul: true }),
       catalogTold: catalogReplicatedThrough(),
       rules: phases.rules.map(({ of, prefix, step }) => ({

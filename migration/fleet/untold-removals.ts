@@ -19,7 +19,5 @@ export function untoldRemovalsFrom(
   if (phases.catalog?.phase !== 'cutover') return undefined;
   if (copier.isHere) return exported?.toldThrough ?? 0;
   const facts = peers.list().find(({ member }) => member.nodeName === copier.nodeName)?.facts;
-  if (facts === undefined) return 0;
-  // A copier of an earlier release does not tell.
-  return facts.catalogTold === undefined ? undefined : Math.max(0, facts.catalogTold - skewUs);
+  return facts === undefined ? 0 : Math.max(0, facts.catalogTold - skewUs);
 }

@@ -53,7 +53,11 @@ export function openConsulClients(
     if (gateway.clock.monoMs() - fromAgoMs < countsFromMs) throw new Error('it has just restarted');
     return proxy?.sent.between(fromAgoMs, toAgoMs, took) ?? {};
   });
-  serve(gateway, calls.consulClients, async () => (await sampler?.read()) ?? { seen: [], unseen: [] });
+  serve(
+    gateway,
+    calls.consulClients,
+    async () => (await sampler?.read()) ?? { seen: [], watched: [], unseen: [] },
+  );
 
   let late = { count: 0, atMs: -Infinity };
   const isIn = (phase: Phase): boolean => phases.catalog?.phase === phase;

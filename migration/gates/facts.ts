@@ -80,7 +80,6 @@ export interface GatewayFact {
   /** Requests under way there that were routed before that step. */
   readonly older: number;
   readonly problem: string | undefined;
-  readonly enforcesAcl: boolean;
 }
 
 export interface AccessFact {

@@ -55,16 +55,8 @@ export function sourceGate({ sourceProblem }: GateFacts): GateFinding {
 }
 
 /** A step must not open what Consul denies. */
-export function accessGate({ access, gateways, of, prefix }: GateFacts): GateFinding {
+export function accessGate({ access }: GateFacts): GateFinding {
   if (access?.acl === 'off') return green('Consul has no ACLs');
-  const open = gateways.filter(({ enforcesAcl }) => !enforcesAcl).map((one) => one.name);
-  if (open.length > 0) {
-    const opens = of === 'catalog' ? of : `${prefix}*`;
-    const detail =
-      `${open.join(', ')} would serve everybody: enforcing ACLs needs this release on every gateway. No -skip ` +
-      `passes that, only "-opens '${opens}'"`;
-    return { ...red(detail), opens };
-  }
   if (access === undefined) return unknown("Consul's ACLs are not known");
   if (!access.policiesReadable) {
     return red(

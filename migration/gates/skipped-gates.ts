@@ -4,10 +4,9 @@ import type { StepOrder } from '../steps/step-order.ts';
 
 // Which gates an operator's request passes although they are not green.
 
-type Passes = Pick<StepOrder, 'override' | 'skip' | 'opens'>;
+type Passes = Pick<StepOrder, 'override' | 'skip'>;
 
-export function isSkipped({ name, passedBy, opens }: Gate, order: Passes): boolean {
-  if (opens !== undefined) return order.opens === opens;
+export function isSkipped({ name, passedBy }: Gate, order: Passes): boolean {
   if (passedBy === 'nothing') return false;
   return order.skip.includes(name) || (order.override && passedBy === undefined);
 }

@@ -169,8 +169,7 @@ export const gateTable: readonly Row[] = [
     steps: upToCutover('local-reads'),
     judge: judges.accessGate,
     requires: "Every gateway enforces Consul's ACLs.",
-    remedy:
-      'Upgrade all gateways, and give the migration token `acl = "read"`. Only `-opens` accepts a gateway that enforces none.',
+    remedy: 'Give the migration token `acl = "read"`.',
   },
   {
     name: 'acl-verdicts',

@@ -9,7 +9,6 @@ import { movedSession } from './rules/moved-session.ts';
 import { movingFacts } from './moving-facts.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
-import type { Peer } from '../fleet/peers.ts';
 import type { GateFinding } from '../gate.ts';
 
 // The gate `no-held-locks`. Held locks cross every step, so it names only those that a step would harm.
@@ -18,8 +17,6 @@ export interface LostLocks {
   readonly count: number;
   /** The first few keys. */
   readonly some: readonly string[];
-  /** At a cutover: the gateways of earlier releases, which are the cause. */
-  readonly older?: readonly string[];
   /** At a cutover: the locks that cross it, and whose values are too long for a rollback. */
   readonly oversized?: Pick<LostLocks, 'count' | 'some'>;
 }
@@ -29,7 +26,6 @@ const shownMax = 3;
 export function lostLocks(
   context: PartContext,
   { prefix, from, to }: { readonly prefix: string; readonly from: Phase; readonly to: Phase },
-  peers: readonly Peer[],
 ): LostLocks {
   const { gateway, phases } = context;
   const { view } = gateway;
@@ -42,9 +38,8 @@ export function lostLocks(
   if (authorityOf(from) === authorityOf(to)) return named([]);
   const held = locksOfRule(context, prefix);
   if (to !== 'cutover') return named(held.filter(({ session }) => !isAtSource(view, session)));
-  const older = peers.filter(({ facts }) => facts?.keepsLocks === false).map(({ member }) => member.nodeName);
   const oversized = named(held.filter(({ key }) => isOversized(view, key)));
-  return { ...named(older.length === 0 ? [] : held), older, oversized };
+  return { ...named([]), oversized };
 }
 
 /** The locks that nothing would release once their sessions have left Consul. */
@@ -52,17 +47,15 @@ export function immortalLocks(context: PartContext): LostLocks {
   return named(locksBelow(context.gateway.view, '').filter(({ session }) => isImmortal(context, session)));
 }
 
-export function judgeLostLocks({ count, some, older = [] }: LostLocks, to: Phase): GateFinding {
+export function judgeLostLocks({ count, some }: LostLocks, to: Phase): GateFinding {
   if (count === 0) return { state: 'green', detail: 'held locks keep their holders' };
   const names = some.map((key) => JSON.stringify(key)).join(', ');
   const held = count === 1 ? `1 key, ${names}, is held` : `${count} keys, ${names} among them, are held`;
   const why =
-    to === 'cutover'
-      ? `, and ${older.join(', ')} cannot keep locks through a cutover: upgrade them, or release the locks`
-      : to === 'final'
-        ? ' by sessions without a TTL whose checks only Consul updates, so a holder that dies would keep its lock: ' +
-          'let the holders create new sessions through a gateway'
-        : ' by sessions that Consul does not know: release them first';
+    to === 'final'
+      ? ' by sessions without a TTL whose checks only Consul updates, so a holder that dies would keep its lock: ' +
+        'let the holders create new sessions through a gateway'
+      : ' by sessions that Consul does not know: release them first';
   return { state: 'red', detail: held + why, keys: some };
 }
 

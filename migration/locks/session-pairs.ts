@@ -175,7 +175,7 @@ class Pairs implements SessionPairs {
           'Try again in a minute, when the gateways have freed it',
       );
     };
-    // Earlier releases have given the keeper a twin.
+    // In the data of an old release, the keeper may have a twin.
     for (const id of holders) {
       const twin = getSession(gateway.view, id);
       refuseKeeper(id, twin && sessionValue(twin).name);
@@ -288,7 +288,7 @@ class Pairs implements SessionPairs {
     for (const id of [...this.#twins.ids]) {
       const row = getSession(gateway.view, id);
       if (row === undefined || !this.#twins.ids.has(id)) continue;
-      // A twin that an earlier release made lacks the TTL and the checks.
+      // A twin in the data of an old release lacks the TTL and the checks.
       const known = listed?.get(id);
       const moved = movedSession(
         known === undefined ? sessionValue(row) : twinOf(known, gateway.nodeName),

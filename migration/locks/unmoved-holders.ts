@@ -2,7 +2,7 @@ import { parseGoDuration } from '../../compat/wire/go-duration.ts';
 import { serfHealth } from '../../src/state/catalog/find-check.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
-import { askAll, liveGateways, olderAmong, repliesOf } from '../calls/calls.ts';
+import { askAll, liveGateways, repliesOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { Reading } from '../consul/read/inventory.ts';
 import { ownerAtConsul } from '../consul/rules/gateway-nodes.ts';
@@ -111,12 +111,10 @@ export async function readUnmovedHolders(
 
   const onHost = new Set(hosts.ok ? hosts.value : []);
   const elsewhere = unknown.filter(({ node }) => !onHost.has(node));
-  const older = olderAmong(answers);
   const [lasting, renewed] = [
     elsewhere.filter(({ ttlMs }) => ttlMs === 0),
     elsewhere.filter(({ ttlMs }) => ttlMs > 0),
   ];
-  const untold = older.length > 0 ? renewed : [];
   const holders = new Set(locksBelow(gateway.view, '').map(({ session }) => session));
   const standbys = list.sessions
     .filter(({ id, node }) => onHost.has(node) && !holders.has(id))
@@ -127,9 +125,6 @@ export async function readUnmovedHolders(
     lasting.length > 0 &&
       (() =>
         `the sessions that hold ${keysText(lasting)} have no TTL, so no gateway sees their clients. ${check}`),
-    untold.length > 0 &&
-      (() =>
-        `${older.join(', ')} run an earlier release, which does not report the renewals for ${keysText(untold)}. ${check}`),
     standbys.length > 0 &&
       ((mark: Mark) =>
         `sessions on ${mark(listed(standbys))} may belong to standbys, which cannot take over a lock until their hosts are swapped`),
@@ -137,9 +132,9 @@ export async function readUnmovedHolders(
   return {
     sessions: none.sessions,
     onHosts: unknown.filter(({ node }) => onHost.has(node)),
-    unrenewed: older.length > 0 ? [] : renewed,
+    unrenewed: renewed,
     doubts: doubts.filter((doubt) => doubt !== false),
-    doubted: [...lasting.slice(0, shownMax), ...untold.slice(0, shownMax)].map(({ key }) => key),
+    doubted: lasting.slice(0, shownMax).map(({ key }) => key),
     ...(hosts.isUnanswered && { isPending: true }),
   };
 }

@@ -64,7 +64,6 @@ export function openFleetStatus(
     return {
       source: phases.source ?? null,
       ownAcls: getAcl(gateway.view, 'bootstrap', '') !== undefined,
-      openGateways: context.openGateways.names(),
       runner: copier.nodeName ?? null,
       withoutRunnerMs: copier.nodeName === undefined ? gateway.clock.monoMs() - copierChangedMs : undefined,
       lagMsMax: context.settings.lagMsMax,

@@ -3,7 +3,6 @@ import { attachProblem, hasOwnName } from '../../src/state/catalog/attached-node
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
-import type { Peers } from '../fleet/peers.ts';
 import { missingEventRights, missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readSessionNames } from '../consul/read/inventory.ts';
@@ -58,7 +57,6 @@ const unconfirmed = ["Consul's confirmation of its permissions (try again)"];
 
 export async function readHostFacts(
   { gateway, phases, consul }: ConsulContext,
-  peers: Pick<Peers, 'list'>,
   { node, services }: z.infer<typeof hostOrder>,
 ): Promise<HostFacts> {
   const [agent, shown, sessions, lightSessions, missingRights, missingToKeep, missingForEvents, settings] =
@@ -77,16 +75,7 @@ export async function readHostFacts(
   const ownSessions = sessionsOfNode(gateway.view, node).map((row) => sessionValue(row).name);
   const held = agent.node?.raw ?? {};
   const own = { node, id: stringOf(held, 'ID'), address: stringOf(held, 'Address') };
-  const older = peers
-    .list()
-    .filter(({ facts }) => facts?.keepsNodes !== true)
-    .map(({ member }) => member.nodeName);
   const problems = [
-    ...(older.length === 0
-      ? []
-      : [
-          `not all gateways confirm that they support it: upgrade ${older.join(', ')}, or remove failed ones with force-leave`,
-        ]),
     ...(missingToKeep ?? unconfirmed).map((rule) => `the migration token lacks ${rule}`),
     attachProblem(gateway.view, own),
   ].filter((problem) => problem !== undefined);

@@ -7,7 +7,6 @@ import { stringOf } from '../consul/read/decode.ts';
 import { readMemberNames } from '../consul/read/inventory.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import { isNodeNameMirrored } from '../consul/rules/key-rules.ts';
-import type { Peers } from '../fleet/peers.ts';
 import { hasConsul, writesToConsul, type ConsulContext, type PartContext } from '../ports/parts.ts';
 import { describeAnswer } from '../reverse/catalog/source-entries.ts';
 import { isFleetReading, nodeCreation } from '../reverse/rules/own-name.ts';
@@ -29,12 +28,9 @@ const membersKeptMs = 1000;
  * Consul has a node for it. False: it is `grapevine-NAME`, if Consul gets it at all. Undefined: Consul is slow, and the host
  * is to try again.
  */
-export function openNewHosts(
-  context: PartContext,
-  peers: Pick<Peers, 'list'>,
-): (host: NewHost) => Promise<boolean | undefined> {
+export function openNewHosts(context: PartContext): (host: NewHost) => Promise<boolean | undefined> {
   const { gateway, copier, phases } = context;
-  const claim = writesToConsul(context) ? nameClaims(context, peers) : undefined;
+  const claim = writesToConsul(context) ? nameClaims(context) : undefined;
   if (claim !== undefined) serve(gateway, calls.claimHostName, claim);
   const whyNot = async (host: NewHost): Promise<string | null> => {
     if (claim !== undefined) return claim(host);
@@ -62,10 +58,11 @@ export function openNewHosts(
 }
 
 /** The function resolves to null if the host has its own node at Consul now, and otherwise to the reason. */
-function nameClaims(
-  { gateway, consul: { forClient: consul }, identity, openGateways }: ConsulContext,
-  peers: Pick<Peers, 'list'>,
-): (host: NewHost) => Promise<string | null> {
+function nameClaims({
+  gateway,
+  consul: { forClient: consul },
+  identity,
+}: ConsulContext): (host: NewHost) => Promise<string | null> {
   let members: { readonly names: ReturnType<typeof readMemberNames>; readonly atMs: number } | undefined;
   const memberNames = (): ReturnType<typeof readMemberNames> => {
     const atMs = gateway.clock.monoMs();
@@ -77,10 +74,6 @@ function nameClaims(
     const name = node.toLowerCase();
     if (name.startsWith(gatewayNodePrefix) || name.includes('/') || !isNodeNameMirrored(name))
       return 'its name is reserved, or does not fit in a URL';
-    // Release 0.5 would register the host a second time, and remove its node.
-    if (peers.list().some(({ facts }) => facts?.keepsNodes !== true))
-      return 'not all gateways confirm that they support own names';
-    if (openGateways.names().length > 0) return 'a gateway enforces no ACLs';
     const [own, prefixed, cluster] = await Promise.all([
       consul.reader.node(node),
       consul.reader.node(gatewayNodePrefix + node),

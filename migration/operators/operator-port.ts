@@ -225,7 +225,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
             readerName(),
             'host',
             asked,
-            withConsul((own) => readHostFacts(own, parts.peers, order)),
+            withConsul((own) => readHostFacts(own, order)),
           ),
     ),
     'acl-pause': checked(aclPauseOrder, (order) => requests.interceptor.aclPause.order(order)),

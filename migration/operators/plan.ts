@@ -272,7 +272,7 @@ export async function planMigration(
     sessions: sessions.length,
     preparedQueries: queries.length,
     locks: { count: locks.length, some: await describeLocks(context, locks, sessions) },
-    settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures ?? []) : [],
+    settings: settings.kind === 'read' ? settingsBlock(settings.allDepartures) : [],
     datacenters: federation.ok ? federation.value.map(datacenterText) : [],
     remarks: [...remarks].map(([what, { count, some }]) => ({ what, count, some })),
     refusedEndpoints,

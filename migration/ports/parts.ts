@@ -75,16 +75,6 @@ export interface Copier {
   onChange(listener: () => void): () => void;
 }
 
-/**
- * The gateways that enforce no ACLs although Consul has them. While there are any, reverse replication waits, because anybody may
- * have written to the fleet.
- */
-export interface OpenGateways {
-  names(): readonly string[];
-  /** Returns a function that stops it. */
-  onChange(listener: () => void): () => void;
-}
-
 /** What every part of a migration is created with. Nothing of a part runs before its `start()`. */
 export interface PartContext {
   readonly gateway: GatewayPort;
@@ -103,7 +93,6 @@ export interface PartContext {
   readonly onAclChanged?: (id: string) => void;
   /** Resolves a client's token to its current permissions. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
-  readonly openGateways: OpenGateways;
 }
 
 /** The context of the parts that exist only at a gateway with `migration.source`. */

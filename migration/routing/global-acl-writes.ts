@@ -6,7 +6,7 @@ import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts'
 import { inTime, until } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { aclPauseMsMax } from '../../src/state/migration/phases.ts';
-import { askAbroad, askAll, failuresOf, isOlderAbroad, olderAmong, serve } from '../calls/calls.ts';
+import { askAbroad, askAll, failuresOf, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { decodeObject } from '../consul/read/decode.ts';
 import { readAclPrimary, readDatacenters } from '../consul/read/inventory.ts';
@@ -56,10 +56,7 @@ export class GlobalAclWrites {
         .gateways()
         .filter(({ nodeName }) => !without.includes(`${nodeName}.${gateway.datacenter}`));
       const answers = await askAll(gateway, members, calls.globalAclsHeld, request);
-      const older = olderAmong(answers);
-      return failuresOf(answers).map(({ nodeName, why }) =>
-        older.includes(nodeName) ? `${nodeName} runs 0.6 or earlier` : why,
-      );
+      return failuresOf(answers).map(({ why }) => why);
     });
   }
 
@@ -75,7 +72,7 @@ export class GlobalAclWrites {
     const request = { primary: this.#others.own(), without, waitMs };
     const problems = (await this.#secondaries()).map(async (name) => {
       const whys = await askAbroad(gateway, name, calls.holdGlobalAcls, request).catch((error: unknown) => [
-        isOlderAbroad(error) ? 'its gateways run 0.6 or earlier' : errorText(error),
+        errorText(error),
       ]);
       return whys.length === 0 ? [] : [`${name} (${whys.join('; ')})`];
     });

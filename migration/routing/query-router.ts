@@ -72,7 +72,7 @@ export class QueryRouter {
   #isReadHere(asked: RoutedRequest): boolean {
     const { gateway, phases, proxy } = this.#context;
     const phase = phases.catalog?.phase ?? 'passthrough';
-    // Consul still has the queries if the catalog was moved by an earlier release, which left them there.
+    // In the data of an old release, the catalog may be cut over without its queries. Consul serves them until `takeOverQueries`.
     if (phase !== 'final' && proxy !== undefined && gateway.view.tableIndex(Kind.preparedQuery) === 0)
       return false;
     if (authorityOf(phase) === 'here') return true;

@@ -156,10 +156,7 @@ export class StepCoordinator {
     }
     const mistyped = skipProblem(order.skip);
     if (mistyped !== undefined) return { refused: mistyped, status: 400 };
-    if (
-      (order.override || order.skip.length > 0 || order.opens !== undefined) &&
-      order.reason.trim() === ''
-    ) {
+    if ((order.override || order.skip.length > 0) && order.reason.trim() === '') {
       return {
         refused: 'skipping a gate needs a reason: it is kept, and printed in every later report',
         status: 400,

@@ -23,11 +23,6 @@ export const stepOrder = z.strictObject({
   skip: z.array(z.string().max(256)).max(64).default([]),
   /** Skips all gates but those that say otherwise (`Gate.passedBy`). */
   override: z.boolean().default(false),
-  /** What the step may leave open to everybody, as the gate `access-control` names it. */
-  opens: z
-    .string()
-    .max(64 * 1024)
-    .optional(),
   /** Names of gateways that the step does not wait for. */
   without: z.array(z.string().max(256)).max(1000).default([]),
   /** How long writes may be paused, as `limits.hold`, in place of it. */

@@ -113,3 +113,7 @@ export function nameKey(facts: MemberFacts): string {
   }
   return key;
 }
+
+/** What to do about a member that has no version of the protocol in common with this one. */
+export const upgradeAdvice =
+  'a fleet may mix only two consecutive releases. Upgrade every older gateway to 0.9 first (docs/upgrade.md)';

@@ -1,6 +1,6 @@
 import { endpointText, sameEndpoint, type Endpoint } from '../wire/endpoint.ts';
 import type { SwimCore } from './core.ts';
-import { isLive, nameKey, sameFacts, type Member, type MemberFacts } from './member.ts';
+import { upgradeAdvice, isLive, nameKey, sameFacts, type Member, type MemberFacts } from './member.ts';
 import type { MembershipDiff } from './membership-diff.ts';
 import type { PushPull, PushPullReply, RefusalKind, SwimMessage } from './messages.ts';
 import type { Prober } from './prober.ts';
@@ -157,11 +157,11 @@ export class PushPullExchange {
     }
     const { protocolMin, protocolMax } = core.self.facts;
     if (facts.protocolMin > protocolMax || facts.protocolMax < protocolMin) {
-      const theirs = `${facts.protocolMin} to ${facts.protocolMax}`;
-      return [
-        'protocol',
-        `${facts.name} speaks gossip ${theirs}, ${core.self.facts.name} ${protocolMin} to ${protocolMax}`,
-      ];
+      const [older, newer] =
+        facts.protocolMax < protocolMin ? [facts, core.self.facts] : [core.self.facts, facts];
+      const speaks = (of: MemberFacts): string =>
+        `${of.name} speaks gossip ${of.protocolMin} to ${of.protocolMax}`;
+      return ['protocol', `${speaks(older)}, and ${speaks(newer)}: ${upgradeAdvice}`];
     }
     const holder = this.#nameHolder(facts);
     if (holder !== undefined) {
@@ -274,7 +274,9 @@ export class PushPullExchange {
     if (replaced === selfId && cluster === this.#core.cluster && !leaving) return this.onReplaced(from, text);
     if (!this.#pending.has(seq)) return;
     this.#core.counters.refusalsReceived += 1;
-    this.#end(seq, { kind: 'refused', reason, text });
+    // A gateway that is too old words the refusal itself, and gives no advice.
+    const lacksAdvice = reason === 'protocol' && /speaks gossip [^:]*$/.test(text);
+    this.#end(seq, { kind: 'refused', reason, text: lacksAdvice ? `${text}: ${upgradeAdvice}` : text });
   }
 
   // ---- inside ----

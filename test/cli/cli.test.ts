@@ -103,7 +103,7 @@ describe('help', () => {
 
   test.each([
     [['swap'], /-keep-node [^]*-gateway=<[^]*help agent/, ['-bootstrap', '-data-dir=x']],
-    [['migrate', 'phase'], /-skip=/, ['-override', '-opens=x']],
+    [['migrate', 'phase'], /-skip=/, ['-override']],
     [['migrate', 'acl'], /-skip=/, ['-prefix=x', '-kv-only', '-catalog-only']],
   ])('of %j hides rare flags, which are still accepted', async (path, shown, hidden) => {
     const { out } = await grapevine('help', ...path);

@@ -88,7 +88,6 @@ test('of a pause, a lag and the lack of a copier, only what outlasts a restart n
   expect(kinds(serving(40_000, { tail: { paused: 'maintenance' } }))).toEqual(['paused!']);
   expect(kinds({ ...serving(0), runner: null, withoutRunnerMs: 5000 })).toEqual(['copier-changes']);
   expect(kinds({ ...serving(0), runner: null, withoutRunnerMs: 40_000 })).toEqual(['no-copier!']);
-  expect(kinds({ ...serving(0), openGateways: ['b'] })).toEqual(['open-gateways']);
 });
 
 test('a key that Consul refuses is named only to a token that may read it', () => {

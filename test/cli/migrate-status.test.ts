@@ -19,11 +19,6 @@ const body: StatusBody = {
 };
 
 test.each([
-  [
-    'names what is open at a gateway that looks at no rights',
-    { openGateways: ['g2'] },
-    'OPEN TO EVERYBODY at g2: registrations, app/*.',
-  ],
   ['says what the source is still needed for', {}, 'Do not turn it off before "grapevine migrate finish"'],
   ['says when the ACLs are those of the fleet', { ownAcls: true }, "Access control: the fleet's own ACLs"],
 ])('the status of a migration %s', (_, more, line) => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
 import { planGroup, type GroupWish } from '../../src/node/groups/group-forming.ts';
-import { groupsProtocol } from '../../src/node/protocol.ts';
+import { protocolMin } from '../../src/node/protocol.ts';
 import type { Member, MemberFacts } from '../../src/swim/member.ts';
 import type { SimGateway } from '../sim/lib/gateway.ts';
 import { Rng } from '../sim/lib/rng.ts';
@@ -105,10 +105,10 @@ describe('the seats of a group', () => {
     expect(server.machine?.isStarting).toBe(true);
   });
 
-  it('make every gateway refuse versions that know no groups', async () => {
+  it('leave the lowest version of the protocol as it is', async () => {
     const { quiet } = await GroupFleet.start();
     const lowest = quiet.fleet.up.map(({ process }) => process.machine.swim.self.facts.protocolMin);
-    expect(lowest).toEqual([3, 3, 3, 3]);
+    expect(lowest).toEqual(Array(4).fill(protocolMin));
   });
 });
 
@@ -122,7 +122,6 @@ describe('planning a group', () => {
         region: 'eu',
         origin: name.repeat(32),
         tags: {},
-        protocolMax: groupsProtocol,
         ...facts,
       },
     }) as Member;
@@ -130,12 +129,12 @@ describe('planning a group', () => {
   const plan = (members: readonly Member[], wish: Partial<GroupWish> = {}) =>
     planGroup({ id: groupId, name: 'main', servers: [], region: 'eu', members, groups: new Map(), ...wish });
 
-  it('chooses the live servers of the region, and passes over an older gateway that has left', () => {
+  it('chooses the live servers of the region', () => {
     const others = [
       member('0', { region: 'us' }),
       member('1', { tags: { seat: 'none' } }),
       member('2', {}, 'failed'),
-      member('3', { protocolMax: 2 }, 'left'),
+      member('3', {}, 'left'),
     ];
     const seats = three.map(({ facts }) => ({ nodeId: facts.id, name: facts.name, seatId: facts.origin }));
     expect(plan([...others, ...three])).toMatchObject({ group: { region: 'eu', size: 3, seats } });
@@ -151,12 +150,6 @@ describe('planning a group', () => {
       [member('d', { tags: { seat: 'none' } })],
       ['a', 'b', 'd'],
       'd is no server',
-    ],
-    [
-      'an older gateway that may return',
-      [member('d', { protocolMax: 2 }, 'failed')],
-      [],
-      'd runs an older version',
     ],
   ])('refuses %s', (_what, more, servers, message) => {
     expect(plan([...three, ...more], { servers })).toMatchObject({

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { protocolMin } from '../../src/node/protocol.ts';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import type { Effect } from '../../src/node/machine-port.ts';
 import { Rpc } from '../../src/node/requests/rpc.ts';
@@ -96,7 +97,7 @@ class Fleet {
       holdMs,
       owner: (nodeId) => {
         const found = byId(nodeId);
-        const protocolMax = this.older.has(nodeId) ? 1 : 2;
+        const protocolMax = this.older.has(nodeId) ? protocolMin - 1 : protocolMin;
         return found && { name: found.name, endpoint: endpointOf(found.name), reachable: true, protocolMax };
       },
       nowMs: this.nowMs,
@@ -204,7 +205,7 @@ describe('a compare-and-set that is forwarded', () => {
   });
 });
 
-test('a prepared query is refused at once where its owner runs an older version', () => {
+test('a write is refused at once where its owner is too old', () => {
   const command: Command = { kind: 'prepared-query-delete', id: '00000000-0000-4000-8000-000000000001' };
   fleet.older.add(fleet.at('a').nodeId);
   fleet.hand('b', command);
@@ -213,7 +214,7 @@ test('a prepared query is refused at once where its owner runs an older version'
     {
       outcome: {
         kind: 'not-owned',
-        reason: 'a runs an older version, which does not support this request: upgrade it',
+        reason: expect.stringMatching(/^a is too old: .* to 0\.9 first/),
       },
     },
   ]);

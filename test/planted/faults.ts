@@ -210,7 +210,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a lock is granted before the gateway of its session knows of it',
     file: 'src/node/sessions/intent-requests.ts',
-    change: ['(intentsAt?.includes(renewerId) ?? true)', 'true'],
+    change: ['intentsAt.includes(renewerId)', 'true'],
     caughtBy: ['sim/sessions', 'is not renewed'],
   },
   {

@@ -265,8 +265,8 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'sessions: an owner grants a lock without telling the group',
     'src/node/sessions/intent-requests.ts',
-    '!groups.has(renewerId) && (intentsAt',
-    'groups.has(renewerId) || (intentsAt',
+    '!groups.has(renewerId) && intentsAt',
+    'groups.has(renewerId) || intentsAt',
     ['node/group-sessions', 'never heard'],
   ),
   fault(
@@ -340,13 +340,6 @@ export const groupFaults: readonly PlantedFault[] = [
     handover('outcome is known'),
   ),
   fault(
-    'handover: the earlier gateway does not tell the group of a lock',
-    'src/node/requests/owned-commands.ts',
-    'route === undefined ? intentRequests.ofGroups(command, outcome.owner) : []',
-    '[]',
-    moving('without an intent'),
-  ),
-  fault(
     'moves: a lock is decided without a second look at its session',
     'src/node/groups/group-leader.ts',
     'if (!hasIntents()) return lacksIntent;',
@@ -377,8 +370,8 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'moves: a renewal among lone gateways does not name its session',
     'compat/fleet/session-renewals.ts',
-    ' || allSpeak(swim.members(), groupsProtocol)',
-    '',
+    'this.#ask(scope, id)',
+    'this.#ask(scope)',
     moving('a gateway to a gateway is not renewed'),
   ),
   fault(

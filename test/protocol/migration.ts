@@ -139,7 +139,6 @@ export class Migration {
       },
       copier: { isHere: sim.name === copierName, nodeName: copierName, onChange: () => () => {} },
       callerOf: () => unrestricted,
-      openGateways: { names: () => [], onChange: () => () => {} },
       evidence: noEvidence,
     };
     const requests = new ClientRequests(context, {

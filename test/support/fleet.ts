@@ -17,6 +17,7 @@ import type {
 } from '../../compat/fleet/fleet-port.ts';
 import { serverTags } from '../../compat/agent/server-tags.ts';
 import type { ReadScope } from '../../compat/wire/read-scope.ts';
+import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { Coordinate } from '../../src/state/catalog/coordinates.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
@@ -46,8 +47,8 @@ export function memberView(name: string, over: Partial<MemberView> = {}, region 
         bootstrap: false,
         serfWanPort: 8302,
       }),
-      protocolMin: 1,
-      protocolMax: 1,
+      protocolMin,
+      protocolMax,
     },
     state: 'alive',
     leaving: false,

@@ -187,7 +187,6 @@ export function partContext(
     settings: { acl: defaultAclSettings, ...limits, ...shadow, ...settings, source },
     copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
     callerOf: () => unrestricted,
-    openGateways: { names: () => [], onChange: () => () => {} },
     evidence: noEvidence,
   };
 }

@@ -1,3 +1,4 @@
+import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { readZones } from '../../src/state/zones/zones.ts';
@@ -111,8 +112,8 @@ function soloFacts(options: SoloFleetOptions, pool: Pool): MemberFacts {
     region: gateway.datacenter,
     origin: noOrigin,
     tags: serverTags({ gateway, bootstrap: true, ...(inWan ? {} : { serfWanPort }) }),
-    protocolMin: 1,
-    protocolMax: 1,
+    protocolMin,
+    protocolMax,
   };
 }
 

@@ -238,6 +238,21 @@ describe('refusing', () => {
 });
 
 describe('joining', () => {
+  test.each([
+    ['the older gateway', true],
+    ['the newer gateway', false],
+  ])('across two releases is refused, and %s is told to upgrade to 0.9 first', (_, isOlder) => {
+    const pool = Pool.of(1, 16);
+    const newer = pool.add(factsOf(60, { protocolMin: 7, protocolMax: 8 }));
+    const [joiner, seed] = isOlder ? [pool.node(0), newer] : [newer, pool.node(0)];
+    pool.join(joiner, seed);
+    pool.run(5000);
+    expect(joiner.effects.filter(({ kind }) => kind === 'refused')).toMatchObject([
+      { text: expect.stringMatching(/^node-1 speaks gossip 1 to 1, and node-60 .* to 0\.9 first/) },
+    ]);
+    expect(seed.swim.members()).toHaveLength(1);
+  });
+
   test('reports the endpoints that could not be reached within the time limit', () => {
     const pool = Pool.of(3, 15);
     const node = pool.add(factsOf(70));

@@ -1,5 +1,4 @@
 import { errorText } from '../../../src/kernel/error-text.ts';
-import { sharingProtocol } from '../../../src/node/protocol.ts';
 import type { Preview } from '../../../src/sharing/preview.ts';
 import { getAcl, tableOfKey } from '../../../src/state/acl/values.ts';
 import type { Command } from '../../../src/state/command.ts';
@@ -286,7 +285,7 @@ async function followerRefusal(
   }
 }
 
-/** An older gateway would accept writes to a copy. Without encryption, anybody on the WAN could send tokens. */
+/** Without encryption, anybody on the WAN could send tokens. */
 function fleetRefusal({ agent }: RouteContext, isOfAcls: boolean): Reply | undefined {
   if (isOfAcls && agent.fleet.keyring === undefined) {
     return failure(
@@ -294,16 +293,7 @@ function fleetRefusal({ agent }: RouteContext, isOfAcls: boolean): Reply | undef
       'ACLs cross the WAN only over encrypted gossip: give the gateways of all datacenters one key with -encrypt',
     );
   }
-  const older = agent.fleet
-    .members('lan')
-    .filter(({ facts, state }) => state !== 'left' && facts.protocolMax < sharingProtocol)
-    .map(({ facts }) => facts.name);
-  return older.length === 0
-    ? undefined
-    : failure(
-        409,
-        `sharing needs a newer version on ${older.slice(0, namesMax).join(', ')}: upgrade all gateways first`,
-      );
+  return undefined;
 }
 
 async function refusedCommand(sharing: SharingPort, command: Command): Promise<Reply | undefined> {

@@ -1,13 +1,7 @@
 import { anonymousTokenId } from '../../../src/state/acl/values.ts';
 import type { ConsulSettings } from '../../calls/table.ts';
 import type { Consul } from '../consul.ts';
-import {
-  agentSelfOf,
-  apiPortsOf,
-  apiSettingsOf,
-  settingOf,
-  type ApiSettings,
-} from '../rules/agent-settings.ts';
+import { agentSelfOf, apiPortsOf, apiSettingsOf, type ApiSettings } from '../rules/agent-settings.ts';
 import { read, readDatacenters } from './inventory.ts';
 
 /** The swap of a server raises these at its Consul, where they no longer concern any client. */
@@ -26,7 +20,6 @@ export async function readConsulSettings(consul: Consul, isSwapped = false): Pro
   const departures = self.departures.filter(({ key }) => !(isSwapped && limitsOfSwap.includes(key)));
   return {
     kind: 'read',
-    departures: departures.filter(({ key }) => settingOf(key)?.isOfFirstList),
     allDepartures: departures,
     apiPorts: apiPortsOf(self.fields),
     hasDefaultToken: await hasDefaultToken(consul),

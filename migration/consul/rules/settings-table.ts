@@ -17,8 +17,6 @@ export interface Setting {
   readonly of: 'servers' | 'hosts' | 'both';
   /** It changes responses or access, so its loss is refused. The loss of another setting only warns. */
   readonly refuses: boolean;
-  /** Release 0.6 compared it too. */
-  readonly isOfFirstList: boolean;
   /** What to do before the key is set at the gateways. */
   readonly caution?: string;
 }
@@ -36,7 +34,6 @@ function rows(shared: Pick<Setting, 'of' | 'refuses'> & Partial<Setting>, some: 
     aliases: [],
     read: typeof read === 'string' ? (fields) => fields(...read.split(' ')) : read,
     byDefault,
-    isOfFirstList: false,
     ...shared,
     ...more,
   }));
@@ -71,7 +68,7 @@ const hostsOf =
   };
 
 export const settings: readonly Setting[] = [
-  ...rows({ of: 'both', refuses: true, isOfFirstList: true }, [
+  ...rows({ of: 'both', refuses: true }, [
     ['domain', 'DNSDomain', 'consul.'],
     ['alt_domain', 'DNSAltDomain', ''],
     ['recursors', 'DNSRecursors', []],

@@ -12,8 +12,6 @@ export const shadowLimits = {
   openMax: 1_000,
   /** Differences of repeated reads that are looked at again at a time. */
   followedMax: 200,
-  /** Writes about which a gateway of an earlier release asks at a time. */
-  watchedMax: 512,
   /** Changes whose arrival is recorded. */
   changesPerSecondMax: 1_000,
   persistEveryMs: 30_000,

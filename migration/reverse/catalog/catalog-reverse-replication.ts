@@ -298,10 +298,6 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     this.#begunMs = this.#context.gateway.clock.monoMs();
     const round = this.#rounds;
     try {
-      const open = this.#context.openGateways.names();
-      if (phase === 'cutover' && open.length > 0) {
-        throw new Error(`anybody may register services at ${open.join(', ')}: reverse replication waits`);
-      }
       [this.#behindMs, this.#sendingMs] = [undefined, before];
       await this.#entries.round(() => this.#reconcile(phase));
       if (this.#nodes.hasBacklog) {

@@ -4,7 +4,7 @@
 import { attachedHealth } from '../../../src/state/catalog/attached-nodes.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { generationOf } from '../../../src/state/catalog/own-node-version.ts';
-import { askAll, liveGateways, olderAmong } from '../../calls/calls.ts';
+import { askAll, liveGateways } from '../../calls/calls.ts';
 import { calls } from '../../calls/table.ts';
 import type { Consul } from '../../consul/consul.ts';
 import type { NodeReading } from '../../consul/read/consul-reader.ts';
@@ -15,12 +15,12 @@ import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { hasLiveAgent, isOldAgentWithAcls } from '../rules/kept-node.ts';
 import { isPassingTrouble } from '../rules/passing-trouble.ts';
 
-/** Whether some gateway gets the heartbeats of a light agent. One of release 0.6 cannot tell, and is taken to get them. */
+/** Whether some gateway gets the heartbeats of a light agent. */
 export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
   return new Promise((resolve) => {
     const asked = liveGateways(gateway).map(async (member) => {
       const answers = await askAll(gateway, [member], calls.hearsHost, { node });
-      if (answers.some((each) => each.ok && each.reply) || olderAmong(answers).length > 0) resolve(true);
+      if (answers.some((each) => each.ok && each.reply)) resolve(true);
     });
     void Promise.all(asked).then(() => resolve(false));
   });

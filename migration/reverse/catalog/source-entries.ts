@@ -41,7 +41,6 @@ interface Registration {
 export class SourceEntries {
   readonly #gateway: GatewayPort;
   readonly #consul: Consul;
-  readonly #openGateways: PartContext['openGateways'];
   /** The versions that Consul is known to have: by node in lower case, and then by `entryKey`. */
   readonly #known = new Map<string, Map<string, string>>();
   readonly refusals: Refusals;
@@ -52,8 +51,7 @@ export class SourceEntries {
   #oldAgents: ReturnType<typeof readOldAgents> | undefined;
   #lacksMembers = false;
 
-  constructor({ gateway, openGateways }: Pick<PartContext, 'gateway' | 'openGateways'>, consul: Consul) {
-    this.#openGateways = openGateways;
+  constructor({ gateway }: Pick<PartContext, 'gateway'>, consul: Consul) {
     this.#gateway = gateway;
     this.#consul = consul;
     this.refusals = new Refusals(gateway.clock.monoMs);
@@ -228,7 +226,7 @@ export class SourceEntries {
 
   /** A host stays passing for a while after its light agent has gone, so that alone does not allow replacing an agent's entries. */
   async #allowedWrite(host: WantedNode, found: NodeReading): Promise<KeptWrite> {
-    const write = keptWrite(host, found, this.#openGateways.names());
+    const write = keptWrite(host, found);
     return write.wanted !== undefined && hasLiveAgent(found) && !(await isHeard(this.#gateway, host.name))
       ? { problem: "Consul's agent has the node, and no light agent of that name is attached" }
       : write;

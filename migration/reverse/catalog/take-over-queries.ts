@@ -4,8 +4,8 @@ import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Consul } from '../../consul/consul.ts';
 
 /**
- * Imports Consul's prepared queries after the catalog's cutover, if the gateways never had any. That happens when a gateway of an
- * earlier release made the cutover, since those do not replicate queries.
+ * Imports Consul's prepared queries after the catalog's cutover, if the gateways never had any. That is so in the data of an
+ * old release, which did not replicate queries.
  */
 export async function takeOverQueries(gateway: GatewayPort, consul: Consul): Promise<void> {
   if (gateway.view.tableIndex(Kind.preparedQuery) > 0) return;

@@ -153,7 +153,6 @@ export function openKeyReverseReplication(
   /** Starts and stops copying by the phases of the rules, and by who owns what. */
   const align = async (): Promise<void> => {
     const zones = new Zones(readGrants(gateway.view));
-    const isOpen = context.openGateways.names().length > 0;
     for (const { of, prefix, phase } of phases.rules) {
       if (of === 'kv' && phase === 'local-reads')
         ballotsBefore.set(prefix, ballotOf(leadershipsUnder(zones, prefix)));
@@ -167,13 +166,9 @@ export function openKeyReverseReplication(
     for (const [prefix, one] of running) {
       const now = wanted.get(prefix);
       const isSameRule = now?.rule.term === one.rule.term && now.rule.step === one.rule.step;
-      const isSame = isSameRule && now.zones === zonesOf.get(one);
-      if (isSame && !isOpen) continue;
+      if (isSameRule && now.zones === zonesOf.get(one)) continue;
       running.delete(prefix);
       await one.stop();
-      // Reverse replication waits until all gateways enforce ACLs. The records of single keys stay, because they later show who
-      // wrote a key in the meantime.
-      if (isSame) continue;
       const baseline = store.baseline(prefix);
       if (baseline === undefined) continue;
       const phase = phases.rules.find((each) => each.of === 'kv' && each.prefix === prefix)?.phase;
@@ -182,7 +177,7 @@ export function openKeyReverseReplication(
       else await store.forget(prefix, (key) => (phases.ofKey(key)?.prefix ?? prefix) === prefix);
     }
     for (const [prefix, { rule, zones: own }] of wanted) {
-      if (isOpen || running.has(prefix) || !hasConsul(context)) continue;
+      if (running.has(prefix) || !hasConsul(context)) continue;
       const one = open(context.consul, rule, zones);
       running.set(prefix, one);
       zonesOf.set(one, own);
@@ -236,7 +231,6 @@ export function openKeyReverseReplication(
   return {
     start: () => {
       stops.push(gateway.onCommit(onCommit), phases.onChange(realign));
-      stops.push(context.openGateways.onChange(realign));
       realign();
     },
     stop: async () => {

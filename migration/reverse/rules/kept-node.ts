@@ -57,8 +57,8 @@ export interface KeptWrite {
   readonly problem?: string | undefined;
 }
 
-/** What to write to a node without the prefix that Consul shows as `found`. `open`: the gateways that enforce no ACLs. */
-export function keptWrite(wanted: WantedNode, found: NodeReading, open: readonly string[]): KeptWrite {
+/** What to write to a node without the prefix that Consul shows as `found`. */
+export function keptWrite(wanted: WantedNode, found: NodeReading): KeptWrite {
   const isAlive = wanted.kept?.isAlive === true;
   const problem = found.node === null ? undefined : otherOwner(wanted, found);
   if (problem !== undefined) return { problem };
@@ -68,10 +68,6 @@ export function keptWrite(wanted: WantedNode, found: NodeReading, open: readonly
   if (found.node === null || member === undefined) return isAlive ? { problem: unjoined } : {};
   // Consul's agent may be back. Otherwise the placeholder ends by itself, and Consul sees that.
   if (!isAlive && !found.checks.has(gatewayHealthCheck)) return {};
-  if (isAlive && open.length > 0)
-    return {
-      problem: `anybody may register services at ${open.join(', ')}: upgrade or remove those gateways`,
-    };
 
   const isFailed = member['Status'] === 'critical';
   const isOwnVerdict = member['Output'] === deadOutput;

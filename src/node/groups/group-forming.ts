@@ -3,7 +3,6 @@ import type { Seat } from '../../group/slot.ts';
 import type { GroupCreate, GroupSeat, GroupValue } from '../../state/groups.ts';
 import { refused, type Refusal } from '../../state/refusal.ts';
 import { isLive, nameKey, type Member } from '../../swim/member.ts';
-import { groupsProtocol } from '../protocol.ts';
 
 // Which servers make a group, and which of them keep their seats.
 
@@ -15,7 +14,7 @@ export const noSeat = 'none';
 /** Undefined: the member takes no seat. */
 export function seatIdOf({ facts }: Member): string | undefined {
   const id = facts.tags[seatTag] ?? facts.origin;
-  return originForm.test(id) && facts.protocolMax >= groupsProtocol ? id : undefined;
+  return originForm.test(id) ? id : undefined;
 }
 
 export interface FleetView {
@@ -37,13 +36,7 @@ export interface GroupWish extends FleetView {
 
 /** The command that creates a group, or why there can be none. */
 export function planGroup(wish: GroupWish): GroupCreate | Refusal {
-  const { id, name, members } = wish;
-  const older = members.find(({ facts, state }) => state !== 'left' && facts.protocolMax < groupsProtocol);
-  if (older !== undefined) {
-    const { name: its } = older.facts;
-    const next = `upgrade it or, if it is gone, run "grapevine force-leave ${its}"`;
-    return refused(`${its} runs an older version, which cannot forward writes to a group: ${next}`, 409);
-  }
+  const { id, name } = wish;
   const servers = wish.servers.length === 0 ? chosenServers(wish) : namedServers(wish);
   if ('kind' in servers) return servers;
   const regions = [...new Set(servers.map(({ facts }) => facts.region))];

@@ -22,7 +22,7 @@ import { GroupSeat, openMsMax, type SeatContext } from './group-seat.ts';
 import { SeatUpkeep, type SeatUpkeepOptions } from './seat-upkeep.ts';
 import { ownerOf, type Owner } from '../replica/owner.ts';
 import { coreTag } from '../core-tag.ts';
-import { groupsProtocol } from '../protocol.ts';
+import { protocolMin } from '../protocol.ts';
 import type { LogPosition } from '../requests/rpc-messages.ts';
 
 export interface FellowServer {
@@ -266,7 +266,7 @@ export class Groups {
       endpoint: (leader ?? swim.self).facts.endpoint,
       // A majority will elect a leader, for which requests wait.
       reachable: leader !== undefined || (group.heirId === undefined && this.#tolerates(group) >= 0),
-      protocolMax: leader?.facts.protocolMax ?? groupsProtocol,
+      protocolMax: leader?.facts.protocolMax ?? protocolMin,
       ballot: leader === undefined ? 0 : group.ballot,
     };
   }
@@ -515,15 +515,13 @@ export class Groups {
     }
   }
 
-  /** Publishes the id under which this server takes seats, and that it requires gateways which support groups. */
+  /** Publishes the id under which this server takes seats. */
   #updateFacts(now: Instant): void {
     const { swim, replica } = this.#options;
     const { facts } = swim.self;
     const id = this.#takesSeats ? this.#ownSeatId : noSeat;
-    if ((facts.tags[seatTag] ?? replica.origin) === id && facts.protocolMin >= groupsProtocol) return;
-    const tags =
-      id === (facts.tags[seatTag] ?? replica.origin) ? facts.tags : { ...facts.tags, [seatTag]: id };
-    swim.updateSelf({ ...facts, tags, protocolMin: groupsProtocol }, now.monoMs);
+    if ((facts.tags[seatTag] ?? replica.origin) === id) return;
+    swim.updateSelf({ ...facts, tags: { ...facts.tags, [seatTag]: id } }, now.monoMs);
   }
 }
 

@@ -3,6 +3,7 @@ import type { Instant } from '../../kernel/instant.ts';
 import type { AuthoredCommand, Command, CommandOutcome } from '../../state/command.ts';
 import { refused as refusedWith, type Refusal } from '../../state/refusal.ts';
 import type { ReadView } from '../../state/store.ts';
+import { upgradeAdvice } from '../../swim/member.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
 import { isForwardable, sizeProblem, type ForwardedCommand } from './command-schema.ts';
 import { unknownIndexes, withLocalRows, withStamps } from './forwarded-indexes.ts';
@@ -13,7 +14,7 @@ import { deletedTrees, type Decided } from '../replica/large-commands.ts';
 import { locksOf, sessionsOf, type LockIntents } from '../sessions/lock-intents.ts';
 import { ownerProblem, type Owner } from '../replica/owner.ts';
 import { OwnedCommands, type OwnedCommandsOptions } from './owned-commands.ts';
-import { protocolOf } from '../protocol.ts';
+import { protocolMin } from '../protocol.ts';
 import type { Forward, ForwardReply, GroupRoute } from './rpc-messages.ts';
 
 type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
@@ -53,10 +54,6 @@ interface Pending {
   readonly retries: number;
   /** Names the owner to forward to. */
   readonly refusal: NotOwned;
-  /** Gateways that get the command before its owner: see `LockIntents`. */
-  readonly witnesses: readonly string[];
-  /** Those gateways, including the ones that have had it. */
-  readonly intentsAt: readonly string[];
 }
 
 interface Sent {
@@ -136,31 +133,20 @@ export class Forwarding {
   }
 
   #take(token: number, command: Command, now: Instant): void {
-    const { nodeId, answer, intents, refusal, owner } = this.#options;
+    const { answer } = this.#options;
     const decided: Decided = (outcome, at) =>
       outcome.kind === 'not-owned' ? this.#forward(token, command, outcome, at) : answer(token, outcome);
     this.#owned.withSessions(
       sessionsOf(command),
       now,
       (outcome) => answer(token, outcome),
-      (at) => {
-        const witnesses = intents.witnesses(command);
-        if (witnesses.length === 0) return this.#owned.decide(command, none, at, decided);
-        const refused = refusal(command);
-        if (witnesses.every((witness) => owner(witness)?.reachable === true))
-          return decided(refused ?? { kind: 'not-owned', zone: '', owner: nodeId, reason: '' }, at);
-        // The session of a failed gateway may take no new lock. This error text makes clients create another session.
-        const isAcquire = command.kind === 'kv-put' && command.mode.kind === 'acquire';
-        if (refused?.kind !== 'not-owned' || !isAcquire)
-          return this.#owned.decide(command, none, at, decided);
-        return answer(token, refusedWith(`invalid session ${JSON.stringify(sessionsOf(command)[0])}`));
-      },
+      (at) => this.#owned.decide(command, none, at, decided),
     );
   }
 
   /** Takes a command that this gateway may not decide, or not yet. */
   #forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
-    const { nodeId, answer, holdMs, view, intents, owner } = this.#options;
+    const { nodeId, answer, holdMs, view, owner } = this.#options;
     const dueMs = now.monoMs + holdMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
@@ -170,9 +156,7 @@ export class Forwarding {
           token,
           refusedWith(`the request is too large for the owner of its zone (${problem})`, 413),
         );
-      const intentsAt = intents.witnesses(command);
-      const witnesses = intentsAt.filter((witness) => witness !== refusal.owner);
-      const first = { token, dueMs, asked: [], retries: 0, refusal, witnesses, intentsAt };
+      const first = { token, dueMs, asked: [], retries: 0, refusal };
       return this.#toOwner({ ...first, command: withStamps(view, command) }, now);
     }
     if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
@@ -271,22 +255,17 @@ export class Forwarding {
 
   #send(pending: Pending, now: Instant): void {
     const { owner, answer, intents, nodeId } = this.#options;
-    const ownerId = pending.refusal.owner;
-    const [toId = ownerId] = pending.witnesses;
+    const toId = pending.refusal.owner;
     const to = owner(toId);
-    const problem = ownerProblem(to);
     const reason =
-      (toId === ownerId
-        ? problem
-        : (ownerProblem(owner(ownerId)) ??
-          (problem && `the gateway that created the session must be told first: ${problem}`))) ??
-      versionProblem(to, pending.command) ??
+      ownerProblem(to) ??
+      versionProblem(to) ??
       (this.#pending.size >= pendingMax ? 'too many writes wait for other gateways' : undefined);
     if (to === undefined || reason !== undefined) {
       this.counts.refused += 1;
       return answer(pending.token, { ...pending.refusal, reason: reason ?? '' });
     }
-    const intentsAt = intents.covers(pending.command) ? [...pending.intentsAt, nodeId] : pending.intentsAt;
+    const intentsAt = intents.covers(pending.command) ? [nodeId] : none;
     const sent = { pending, to: toId, intentsAt, closeIntents: intents.open(pending.command, now) };
     if (to.ballot === undefined) return this.#transmit(sent, to, now);
     const number = this.#nextId++;
@@ -358,8 +337,7 @@ export class Forwarding {
       closeIntents(true, now);
       const isElsewhere = outcome.owner !== '' && outcome.owner !== to && now.monoMs < pending.dueMs;
       if (!isElsewhere) return answer(pending.token, outcome);
-      if (pending.witnesses.length === 0) return this.#toNamedOwner(pending, outcome, now);
-      return this.#toOwner({ ...pending, witnesses: pending.witnesses.slice(1) }, now);
+      return this.#toNamedOwner(pending, outcome, now);
     }
     const dueMs = attempts?.lateUntilMs === undefined ? pending.dueMs : now.monoMs + this.#options.holdMs;
     waiters.add(position, from, dueMs, now, (reached, at) => {
@@ -394,14 +372,14 @@ export class Forwarding {
   /** Sends the command to its owner, or carries it out where that is this gateway. */
   #toOwner(pending: Pending, now: Instant): void {
     const { nodeId, answer } = this.#options;
-    if (pending.refusal.owner !== nodeId || pending.witnesses.length > 0) return this.#send(pending, now);
-    const { token, command, intentsAt, dueMs } = pending;
+    if (pending.refusal.owner !== nodeId) return this.#send(pending, now);
+    const { token, command, dueMs } = pending;
     const done = (outcome: CommandOutcome, at: Instant): void => {
       if (outcome.kind !== 'not-owned' || outcome.owner === nodeId) return answer(token, outcome);
       // The zone was delegated again in the meantime, or its grant to this gateway has not arrived.
       return this.#toNamedOwner(pending, outcome, at);
     };
-    return this.#owned.decideOrWait({ command, intentsAt, dueMs, done }, now);
+    return this.#owned.decideOrWait({ command, intentsAt: none, dueMs, done }, now);
   }
 
   #name(nodeId: string): string {
@@ -411,7 +389,7 @@ export class Forwarding {
 
 const none: readonly string[] = [];
 
-/** On the wire the author is a field of the message, where earlier releases ignore it. */
+/** On the wire the author is a field of the message. */
 function withAuthoredCommand(forward: Forward): Forward {
   const { author } = forward;
   if (author === undefined) return forward;
@@ -423,10 +401,9 @@ function dueMsOf({ pending, attempts }: Sent): number {
   return attempts?.lateUntilMs ?? pending.dueMs;
 }
 
-/** An older gateway would drop the message, and the client would wait until its time limit. */
-function versionProblem(owner: Owner | undefined, { kind }: ForwardedCommand): string | undefined {
-  const isOlder = owner !== undefined && owner.protocolMax < protocolOf(kind);
-  return isOlder
-    ? `${owner.name} runs an older version, which does not support this request: upgrade it`
+/** A gateway that is too old cannot join this one, but may have joined through one of 0.9. It would grant locks without intents. */
+function versionProblem(owner: Owner | undefined): string | undefined {
+  return owner !== undefined && owner.protocolMax < protocolMin
+    ? `${owner.name} is too old: ${upgradeAdvice}`
     : undefined;
 }

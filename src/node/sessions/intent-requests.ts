@@ -52,22 +52,16 @@ export class IntentRequests {
   needed(
     command: Command,
     ownerId: string,
-    intentsAt: readonly string[] | undefined,
+    intentsAt: readonly string[],
     told: readonly Lock[] = none,
   ): readonly NeededIntent[] {
     const { groups, view } = this.#options.replica;
     return this.#ofOthers(command, ownerId).filter(({ session, key, renewerId }) => {
-      if (!groups.has(renewerId) && (intentsAt?.includes(renewerId) ?? true)) return false;
+      if (!groups.has(renewerId) && intentsAt.includes(renewerId)) return false;
       // An attempt on a held lock fails. So a standby that polls needs no intent, which would keep its session from moving.
       if (command.kind === 'kv-put' && getKv(view, key)?.ix && this.#isUp(renewerId)) return false;
       return !told.some((each) => each.session === session && each.key === key);
     });
-  }
-
-  /** The intents that a witness stores at groups before the command goes on to `ownerId`: see `LockIntents.witnesses`. */
-  ofGroups(command: Command, ownerId: string): readonly NeededIntent[] {
-    const { groups } = this.#options.replica;
-    return this.#ofOthers(command, ownerId).filter(({ renewerId }) => groups.has(renewerId));
   }
 
   /** Calls `done` once all these intents of a command are stored, or with the refusal for the client. */

@@ -14,7 +14,6 @@ import type { WriteScope } from '../../state/write-scope.ts';
 import { zoneOfKey } from '../../state/zones/zones.ts';
 import type { Member } from '../../swim/member.ts';
 import type { Groups } from '../groups/groups.ts';
-import { allSpeak, movesProtocol } from '../protocol.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Confirmation } from '../requests/confirmation.ts';
 import { nameNextOwner } from './next-owner.ts';
@@ -49,7 +48,7 @@ const [sessionTopic, nodeTopic] = [topic.session(''), topic.nodeLevel('')];
  * M2. The owner first reads all keys consistently, because a lock of a twin, or of an earlier leader, may not have reached it.
  * M3. The conditions are checked again in the write.
  *
- * A gateway that was given a session writes it once more, as its own. Release 0.7 then finds the right owner too.
+ * A gateway that was given a session writes it once more, as its own.
  */
 export class SessionMoves {
   readonly #options: SessionMovesOptions;
@@ -147,7 +146,7 @@ export class SessionMoves {
 
   /** Returns the session if it may move now. */
   #look(id: string, now: Instant): Row | undefined {
-    const { replica, members } = this.#options;
+    const { replica } = this.#options;
     const row = this.#open.has(id) ? getSession(replica.view, id) : undefined;
     if (row === undefined) return undefined;
     const { groupId, ...session } = sessionValue(row);
@@ -157,7 +156,7 @@ export class SessionMoves {
     }
     const home = this.#otherHome(row);
     if (home === undefined) this.#open.delete(id);
-    return home && this.#nextOwner(row, home) && allSpeak(members(), movesProtocol) ? row : undefined;
+    return home && this.#nextOwner(row, home) ? row : undefined;
   }
 
   #move(now: Instant): void {
@@ -176,7 +175,6 @@ export class SessionMoves {
 
   /** A session that was written since the read began may have been with another owner meanwhile. */
   #write(scope: WriteScope, rows: readonly Row[]): void {
-    if (!allSpeak(this.#options.members(), movesProtocol)) return;
     for (const { key, stamp } of rows) {
       const row = getSession(scope.view, key);
       if (row?.stamp !== stamp || !scope.isOwn(row)) continue;

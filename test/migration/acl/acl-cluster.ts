@@ -93,9 +93,7 @@ export class AclCluster {
       facts: {
         nodeId: member.nodeId,
         hasSource: true,
-        enforcesAcl: true,
-        keepsLocks: true,
-        copiesQueries: true,
+        catalogTold: 0,
         rules: [],
       },
       problem: undefined,

@@ -57,10 +57,7 @@ async function resolved(
 
 const peer = (nodeName: string, hasSource: boolean | undefined): Peer => ({
   member: { nodeId: nodeName, nodeName, region: '', alive: true },
-  facts:
-    hasSource === undefined
-      ? undefined
-      : { nodeId: nodeName, hasSource, enforcesAcl: true, keepsLocks: true, copiesQueries: true, rules: [] },
+  facts: hasSource === undefined ? undefined : { nodeId: nodeName, hasSource, catalogTold: 0, rules: [] },
   problem: undefined,
 });
 

@@ -3,10 +3,10 @@ import { ask, askAll, failuresOf, repliesOf, serve } from '../../../migration/ca
 import { calls } from '../../../migration/calls/table.ts';
 import { LiveGateway } from '../../support/live-gateway.ts';
 
-test('no two calls share a topic, and no topic that a release has used is gone', () => {
+test('no two calls share a topic, and no topic that the last release uses is gone', () => {
   const released =
     `acl-verdicts acting bypass-found bypass-known compare control-status drain-back evidence evidence-secret
-    facts head heads hello hold hosts-left keep-authority kept key-digest order panic paused peek probe rehearsed release
+    facts head heads hello hold hosts-left keep-authority kept order panic paused probe rehearsed release
     report-facts rule-term source-acl usage used-endpoints window-restarts`.split(/\s+/);
   const topics = Object.values(calls).map(({ topic }) => topic);
   expect(topics).toEqual([...new Set(topics)]);

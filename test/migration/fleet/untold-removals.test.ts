@@ -26,8 +26,7 @@ test('all tombstones are kept while nobody knows what the source was told', () =
   expect(neededFrom('cutover', { catalogTold: 5 * minute }, 'gone')).toBe(0);
 });
 
-test('none are kept for the source outside of a cutover, or for a copier of an earlier release', () => {
+test('none are kept for the source outside of a cutover', () => {
   expect(neededFrom('local-reads', { catalogTold: 0 })).toBeUndefined();
   expect(neededFrom('final', undefined)).toBeUndefined();
-  expect(neededFrom('cutover', {})).toBeUndefined();
 });

@@ -25,8 +25,8 @@ const allGreen: GateFacts = {
   to: 'cutover',
   step: 5,
   gateways: [
-    { name: 'g1', alive: true, without: false, step: 5, older: 0, problem: undefined, enforcesAcl: true },
-    { name: 'g2', alive: true, without: false, step: 5, older: 0, problem: undefined, enforcesAcl: true },
+    { name: 'g1', alive: true, without: false, step: 5, older: 0, problem: undefined },
+    { name: 'g2', alive: true, without: false, step: 5, older: 0, problem: undefined },
   ],
   access: { acl: 'deny', policiesReadable: true },
   sourceTraits: { ownDatacenter: 'dc1', datacenter: 'dc1', enterprise: undefined },
@@ -70,11 +70,6 @@ describe('the gates of a cutover', () => {
       { gateways: [{ ...allGreen.gateways[0]!, older: 2 }] },
     ],
     ['the source does not answer', 'source-reachable', { sourceProblem: 'ECONNREFUSED' }],
-    [
-      'a gateway of an earlier release would answer everybody',
-      'access-control',
-      { gateways: [{ ...allGreen.gateways[0]!, enforcesAcl: false }] },
-    ],
     [
       'the gateways cannot read policies',
       'access-control',
@@ -163,15 +158,4 @@ describe('the gates of the way back', () => {
       expect(gatesOf(facts).map(({ name }) => name)).toEqual(['gateways-act-on-this-step']);
     }
   });
-});
-
-test('a step that opens what the source denies names it, whether that gateway is waited for or not', () => {
-  const [first] = allGreen.gateways;
-  const gateways = [{ ...first!, enforcesAcl: false, without: true }];
-  const opened = (more: Partial<GateFacts>): unknown =>
-    gatesOf({ ...allGreen, gateways, ...more }).find(({ name }) => name === 'access-control')?.opens;
-  expect(opened({})).toBe('app/*');
-  expect(opened({ of: 'catalog', prefix: '' })).toBe('catalog');
-  expect(opened({ access: undefined })).toBe('app/*');
-  expect(opened({ access: { acl: 'off', policiesReadable: true } })).toBeUndefined();
 });

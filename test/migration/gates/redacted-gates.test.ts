@@ -18,7 +18,6 @@ test('the gate of verdicts keeps its remedy for a token that may not read the se
     ],
     failures: [],
     unchecked: [],
-    olderGateways: [],
     isPartial: false,
   });
   expect(detail).toContain('"billing"');

@@ -8,14 +8,12 @@ const requests = {
   override: { override: true, skip: [] },
   skip: { override: false, skip: ['other', 'this'] },
   skipOther: { override: false, skip: ['other'] },
-  opens: { override: false, skip: [], opens: 'app/*' },
 };
 
 test.each<[string, Partial<Gate>, readonly string[]]>([
   ['an ordinary gate yields to -override and to -skip', {}, ['override', 'skip']],
   ['a gate can yield to -skip alone', { passedBy: 'skip' }, ['skip']],
   ['a gate can yield to nothing', { passedBy: 'nothing' }, []],
-  ['a gate that opens a prefix yields to -opens alone', { opens: 'app/*' }, ['opens']],
 ])('%s', (_, more, expected) => {
   const passing = Object.entries(requests).filter(([, request]) => isSkipped({ ...gate, ...more }, request));
   expect(passing.map(([name]) => name)).toEqual(expected);

@@ -48,7 +48,7 @@ test.each<[string, Phase, Phase, number, SessionValue]>([
 ])('for the lock of %s, the step from %s to %s names %i', async (_, from, to, count, session) => {
   const phases = new FakePhases(ruleOf('kv', '', from), ruleOf('catalog', '', from));
   const context = partContext(await holding(session), phases, sourceSettings('http://127.0.0.1:1'));
-  expect(lostLocks(context, { prefix: '', from, to }, []).count).toBe(count);
+  expect(lostLocks(context, { prefix: '', from, to }).count).toBe(count);
 });
 
 test.each([
@@ -66,7 +66,7 @@ test.each([
   const gateway = await holding(twin('db1', '15s'), bytes);
   const phases = new FakePhases(ruleOf('kv', '', 'local-reads'));
   const context = partContext(gateway, phases, sourceSettings('http://127.0.0.1:1'));
-  const locked = lostLocks(context, { prefix: '', from: 'local-reads', to: 'cutover' }, []);
+  const locked = lostLocks(context, { prefix: '', from: 'local-reads', to: 'cutover' });
   expect(withOversized(judgeLostLocks(locked, 'cutover'), locked)).toEqual(finding);
 });
 

@@ -22,11 +22,7 @@ test("a host's session stops a swap and an undo also if Consul does not tell the
     requests: { getWhole: () => answer(200, '[]'), authorize: () => answer(500, 'No cluster leader') },
   };
   const context = { consul, gateway: { view: new MemoryStore() }, phases: { catalog: { phase: 'final' } } };
-  const facts = await readHostFacts(
-    context as unknown as ConsulContext,
-    { list: () => [] },
-    { node: 'db-1', services: [] },
-  );
+  const facts = await readHostFacts(context as unknown as ConsulContext, { node: 'db-1', services: [] });
   const holders = [{ Name: 'primary', Node: 'db-1', Keys: ['db/leader'] }];
   const loss = expect.objectContaining({ level: 'loses', text: expect.stringContaining('primary') });
   expect(consulFindings(facts, holders)).toContainEqual(loss);

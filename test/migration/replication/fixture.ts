@@ -108,7 +108,6 @@ export class ReplicationFixture {
         },
       } as PartContext['copier'] & { isHereOf: ReplicationFixture },
       callerOf: () => unrestricted,
-      openGateways: { names: () => [], onChange: () => () => {} },
       evidence: {
         ...noEvidence,
         mark: (what, detail) => this.marks.push(`${what}: ${detail}`),

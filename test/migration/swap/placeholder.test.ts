@@ -156,15 +156,13 @@ describeRealConsul('a placeholder', () => {
     name: string,
     nodeId: string,
     state: 'alive' | 'dead',
-    open: readonly string[] = [],
   ): Promise<string | undefined> {
     const gateway = new LiveGateway();
     await attach(gateway, 1, name, nodeId);
     serve(gateway, calls.hearsHost, () => state === 'alive');
     const health = failedHealth(must(attachedHealth(gateway.view, name)));
     if (state === 'dead') await gateway.propose({ kind: 'attached-node', op: 'fail', health });
-    const openGateways = { names: () => open, onChange: () => () => undefined };
-    const entries = new SourceEntries({ gateway, openGateways }, contextOf(gateway).consul);
+    const entries = new SourceEntries({ gateway }, contextOf(gateway).consul);
     await entries.replaceNode(must(lightAgentNode(gateway.view, name)));
     return entries.refusals.problem;
   }
@@ -274,9 +272,8 @@ describeRealConsul('a placeholder', () => {
     expect(await create(id)).toBe(200);
   });
 
-  test("nothing is written while a gateway enforces no ACLs, or for a dead host whose node Consul's agent may have again", async () => {
+  test("nothing is written for a dead host whose node Consul's agent may have again", async () => {
     const before = await allOf('host');
-    expect(await exported('host', id, 'alive', ['old'])).toContain('anybody may register services at old');
     expect(await exported('host', id, 'dead')).toBeUndefined();
     expect(await allOf('host')).toEqual(before);
   });
@@ -289,7 +286,7 @@ describeRealConsul('a placeholder', () => {
       { serfHealth: 'passing', 'grapevine-health': 'passing' },
       1,
     ]);
-    await exported('host', id, 'dead', ['old']);
+    await exported('host', id, 'dead');
     expect([(await checksOf('host'))['grapevine-health'], await session()]).toEqual(['critical', []]);
     await exported('host', id, 'alive');
     expect(await checksOf('host')).toEqual({ serfHealth: 'passing', 'grapevine-health': 'passing' });

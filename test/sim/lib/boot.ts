@@ -1,7 +1,7 @@
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { GatewayMachine } from '../../../src/node/gateway-machine.ts';
 import type { MachineOptions, MemberChange, PersistMembers } from '../../../src/node/machine-port.ts';
-import { protocolMax } from '../../../src/node/protocol.ts';
+import { protocolMax, protocolMin } from '../../../src/node/protocol.ts';
 import { Replica } from '../../../src/node/replica/replica.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { CheckValue } from '../../../src/state/values.ts';
@@ -114,7 +114,7 @@ function selfFacts(gateway: SimGateway, region: string): Omit<MemberFacts, 'orig
     datacenter: 'dc1',
     region,
     tags: { role: 'consul', dc: 'dc1', port: '8300', vsn: '2' },
-    protocolMin: 1,
+    protocolMin,
     protocolMax,
   };
 }

@@ -1,6 +1,5 @@
 import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
-import { movesProtocol, protocolMax } from '../../../src/node/protocol.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -10,7 +9,7 @@ import { Rng } from '../lib/rng.ts';
 import { ap, creating, eu, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
 
 // Hosts compete for locks through any gateway, while the hosts and the zones change regions. Regions are cut off or miss records,
-// gateways crash, and some announce an earlier release. `SEEDS=50` runs more seeds.
+// and gateways crash. `SEEDS=50` runs more seeds.
 
 const regions = [eu, us, ap];
 const hosts = ['host-0', 'host-1', 'host-2', 'host-3'];
@@ -134,19 +133,11 @@ class Run {
   #strike(): void {
     const [world, rng] = [this.#world, this.#rng];
     const [region, gateway] = [rng.pick(regions), rng.pick(world.quiet.fleet.up)];
-    const announce = (version: number): void => {
-      const swim = gateway.machine?.swim;
-      swim?.updateSelf({ ...swim.self.facts, protocolMax: version }, gateway.now.monoMs);
-    };
     const faults: (() => () => void)[] = [
       () => world.cutOff(region),
       () => world.cutOff(region),
       () => withhold(world.of(region), '"kind":2,"key"'),
       () => withhold(world.of(region), '/leader"'),
-      () => {
-        announce(movesProtocol - 1);
-        return () => announce(protocolMax);
-      },
       () => {
         gateway.crash('killed');
         return () => {

@@ -1,6 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
-import { movesProtocol, protocolMax } from '../../../src/node/protocol.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { getKv } from '../../../src/state/kv/kv.ts';
@@ -50,11 +49,6 @@ async function create(keys: readonly string[] = [], fields: Partial<SessionValue
 async function regionLater(): Promise<number | undefined> {
   await quiet.pass(7000);
   return regionAt(quiet.at(0));
-}
-
-function announceProtocol({ process, now }: SimGateway, version: number): void {
-  const { swim } = process.machine;
-  swim.updateSelf({ ...swim.self.facts, protocolMax: version }, now.monoMs);
 }
 
 /** Calls `work` once, when the leader of eu has drafted the move and the batch is still open. */
@@ -208,22 +202,6 @@ describe('a session stays', () => {
     await quiet.pass(5000);
     await arrival(us);
   });
-
-  test('until the last gateway is upgraded, also while that one is down', async () => {
-    await start();
-    await create([], { ttl: '100s' });
-    announceProtocol(quiet.at(8), movesProtocol - 1);
-    await quiet.pass(2000);
-    await attach(us);
-    expect(await regionLater()).toBe(eu);
-    quiet.at(8).crash('stopped for its upgrade');
-    await quiet.pass(20_000);
-    expect(await regionLater()).toBe(eu);
-    world.restart(quiet.at(8));
-    await quiet.pass(3000);
-    expect(quiet.at(8).process.machine.swim.self.facts.protocolMax).toBe(protocolMax);
-    await arrival(us);
-  });
 });
 
 test('a standby that keeps trying a held lock in its home region moves, and then gets the lock', async () => {
@@ -268,7 +246,7 @@ test('all 300 sessions of a host move, also if their owner has restarted since t
   expect(new Set(ids.map((each) => world.regionAt(quiet.at(ap), each)))).toEqual(new Set([us]));
 });
 
-test('a gateway logs a session that it was given, so that release 0.7 reads the right owner', async () => {
+test('a gateway logs a session that it was given, as its own', async () => {
   await start(lone);
   await create();
   await attach(us);
@@ -427,15 +405,10 @@ describe('a handover to the group of the same region', () => {
     expect(new Set(await quiet.result(Promise.all(renewals)))).toEqual(new Set([true]));
   });
 
-  test.each([
-    ['one release', protocolMax, us],
-    ['a gateway of 0.7', movesProtocol - 1, us],
-    ['a gateway of 0.7', movesProtocol - 1, ap],
-  ])(
-    "lets no lock be granted without an intent if the lock's owner has missed it: %s (protocol %i), asked in region %i",
-    async (_, version, asked) => {
+  test.each([us, ap])(
+    "lets no lock be granted without an intent if the lock's owner has missed it: asked in region %i",
+    async (asked) => {
       const allow = await withOwnSession();
-      announceProtocol(quiet.at(7), version);
       await quiet.pass(2000);
       withhold(world.of(ap), sessionRecord);
       withhold(world.of(eu), '"key":"ap/lock"');

@@ -1,7 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { SharingPort } from '../../../compat/routes/grapevine/sharing-port.ts';
 import { atOnce } from '../../../src/kernel/steps.ts';
-import { sharingProtocol } from '../../../src/node/protocol.ts';
 import { preview } from '../../../src/sharing/preview.ts';
 import { followsOf } from '../../../src/state/sharing/settings.ts';
 import { ask } from '../../support/ask.ts';
@@ -31,7 +30,6 @@ test('follow refuses if a local key is written during its comparison, and names 
     ask: () => Promise.reject(new Error('no request is forwarded')),
   };
   const fleet = new FakeFleet('a');
-  fleet.lan = fleet.lan.map((each) => ({ ...each, facts: { ...each.facts, protocolMax: sharingProtocol } }));
   const fixture = new StateFixture({ view: here.view, sharing, agent: fleetAgent(fleet) });
   const follow = async (): Promise<string> => {
     const asked = ask(fixture, 'PUT', '/v1/grapevine/sharing/follow', { Home: home.name, Keys: ['global/'] });

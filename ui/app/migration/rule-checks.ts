@@ -12,8 +12,6 @@ export interface Gate {
   readonly warns: boolean;
   /** It only needs time, or `migrate run` satisfies it by itself. */
   readonly isWaiting: boolean;
-  /** What the step would open to everybody; the order has to name it. */
-  readonly opens: string | null;
   /** `skip`: a request has to name the gate to skip it. `nothing`: it cannot be skipped. */
   readonly passedBy: string | null;
   /** The `-evidence` by which it was judged. */
@@ -83,7 +81,6 @@ export function readGate(each: unknown): Gate {
     detail: text(gate['detail']) ?? '',
     warns: gate['warns'] === true,
     isWaiting: gate['isWaiting'] === true,
-    opens: text(gate['opens']),
     passedBy: text(gate['passedBy']),
     evidence: text(gate['evidence']),
   };

@@ -34,12 +34,10 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
   const [problem, setProblem] = useState<string>();
   const [reason, setReason] = useState('');
   const [override, setOverride] = useState(false);
-  const [opens, setOpens] = useState('');
   const [without, setWithout] = useState<readonly string[]>([]);
 
   const stopping = stoppingOf(report?.gates ?? []);
-  const opening = stopping.find((gate) => gate.opens !== null);
-  const others = stopping.filter((gate) => gate !== opening && gate.passedBy !== 'nothing');
+  const others = stopping.filter((gate) => gate.passedBy !== 'nothing');
 
   const send = async (dryRun: boolean): Promise<void> => {
     setState(dryRun ? 'looking' : 'making');
@@ -57,7 +55,6 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
       ...(!dryRun && override && skip.length > 0 && { skip }),
       without,
       evidence,
-      ...(dryRun || opens === '' ? {} : { opens }),
     });
     const found = answer.ok ? readReport(answer.body) : undefined;
     setProblem(answer.ok ? undefined : answer.problem.text);
@@ -73,8 +70,7 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
     report !== undefined &&
     reason.trim() !== '' &&
     stopping.every(({ passedBy }) => passedBy !== 'nothing') &&
-    (others.length === 0 || override) &&
-    (opening === undefined || opens === opening.opens);
+    (others.length === 0 || override);
   const isMade = state === 'made';
   return (
     <Dialog
@@ -110,14 +106,6 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
         <Field id="step-reason" label="Reason, kept with the rule" value={reason} onChange={setReason} />
       )}
       {report !== undefined && <Outcome report={report} />}
-      {!isMade && opening !== undefined && (
-        <Field
-          id="step-opens"
-          label={`Open to everybody afterwards. Type ${visible(opening.opens ?? '')} to accept that`}
-          value={opens}
-          onChange={setOpens}
-        />
-      )}
       {!isMade && others.length > 0 && (
         <label class="check">
           <input

@@ -1,7 +1,6 @@
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { MigrationKind, PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { Row } from '../../../../src/state/store.ts';
-import { serveEarlierProbes } from '../../../calls/earlier-probes.ts';
 import { ChangeFeed, type ToldChange } from '../../../calls/change-feed.ts';
 import type { GatewayMember } from '../../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, PartContext } from '../../../ports/parts.ts';
@@ -58,7 +57,6 @@ export class Arrivals {
       onUntold: (many, latest) =>
         this.#untimed((latest && this.#ruleOf(latest.kind, latest.key)) ?? phases.rules[0], many),
     });
-    serveEarlierProbes(gateway, versions);
   }
 
   get changes(): readonly Change[] {

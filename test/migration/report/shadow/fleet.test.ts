@@ -12,8 +12,6 @@ import { FakeFleet, Rig, rigRoutes } from './rig.ts';
 import { SourceDouble } from './source-double.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { quantileRange, rangeText, shareAbove } from '../../../../migration/report/staleness.ts';
-import { ask } from '../../../../migration/calls/calls.ts';
-import { calls } from '../../../../migration/calls/table.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
 
 /** Two gateways of two regions before one source. */
@@ -132,20 +130,6 @@ describe('a write at another gateway', () => {
     expect(sumOf(far, 'bytes')).toBeLessThan(100 * 1024);
     expect(countsOf(near).arrivals.high).toMatchObject({ count: 1000, zero: 1000 });
     expect(countsOf(b).arrivals.high).toMatchObject({ count: 1000, zero: 242, max: greatestValue });
-  });
-
-  test('can still be timed by an earlier release', async () => {
-    const [a, b] = await pair();
-    const entry = a.put('k', 'x');
-    b.copy(entry);
-    await a.time.advance(70);
-    const keys = [0, 1].map((more) => ({ key: 'k', version: entry.modifyIndex + more }));
-    expect(await a.time.until(ask(a.gateway, 'gw-b', calls.peek, { keys }))).toEqual({
-      keys: [
-        { here: true, sinceMs: expect.closeTo(70, -1) },
-        { here: false, sinceMs: null },
-      ],
-    });
   });
 });
 

@@ -35,8 +35,6 @@ describeRealConsul('after a cutover', () => {
   let proxy: SourceProxy;
   let part: KeyReverseReplication;
   let bypassed: string[];
-  let openNames: readonly string[];
-  let onOpenChange: () => void;
   let lost: Promise<void>;
   let onLost: () => void;
   let emptySnapshot: ArrayBuffer;
@@ -48,13 +46,6 @@ describeRealConsul('after a cutover', () => {
     const whole: typeof context = {
       ...context,
       consul: consulOver(proxy),
-      openGateways: {
-        names: () => openNames,
-        onChange: (listener) => {
-          onOpenChange = listener;
-          return () => {};
-        },
-      },
       evidence: {
         ...context.evidence,
         mark: (what, detail) => (what === 'fork' ? onLost() : void bypassed.push(detail)),
@@ -90,7 +81,6 @@ describeRealConsul('after a cutover', () => {
     run += 1;
     prefix = `run${run}/`;
     bypassed = [];
-    openNames = [];
     lost = new Promise((resolve) => {
       onLost = resolve;
     });
@@ -303,24 +293,6 @@ describeRealConsul('after a cutover', () => {
     const mode = { kind: 'acquire', session: id } as const;
     await gateway.propose({ kind: 'kv-put', key, value: Buffer.from('holder'), flags: 0n, mode });
     await expect(part.keep([key], 'consul')).rejects.toThrow('is locked here');
-  });
-
-  test('a key that was written past the gateways is contested, too, while a gateway is open and nothing is copied', async () => {
-    part.start();
-    await put('a', 'ours');
-    expect(await part.drained(prefix, 10_000)).toBe(true);
-    openNames = ['older'];
-    onOpenChange();
-    while (part.state(prefix) !== undefined) await new Promise((resolve) => setTimeout(resolve, 5));
-    await putThere('a', 'theirs');
-    await put('b', 'ours');
-    openNames = [];
-    onOpenChange();
-    while (part.state(prefix) === undefined) await new Promise((resolve) => setTimeout(resolve, 5));
-    expect(await part.drained(prefix, 10_000)).toBe(true);
-    expect(await there('a')).toBe('theirs');
-    expect(await there('b')).toBe('ours');
-    expect(part.contested(prefix, '', 10)).toMatchObject([{ key: `${prefix}a`, why: 'changed' }]);
   });
 
   test('a sweep finds keys that were made or removed past the gateways', async () => {
