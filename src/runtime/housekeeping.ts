@@ -1,3 +1,4 @@
+import type { Collected } from '../state/collect-tombstones.ts';
 import type { DriveLoop } from './drive-loop.ts';
 
 export interface HousekeepingOptions {
@@ -25,12 +26,16 @@ export function startHousekeeping(options: HousekeepingOptions): () => void {
   /** Indexes since the start, oldest first: what was shown long enough is told by them, not by the wall clock. */
   const shown = [{ atMs: monoMs(), index: highestIndex() }];
   let belowIndex = 0;
-  const collect = (): void => {
+  const collect = (from?: Collected['next']): void => {
     const stableStamp = options.stableStamp?.();
     const stable = stableStamp === undefined ? {} : { stableStamp };
-    loop.propose({ kind: 'collect-tombstones', belowIndex, ...stable, limit: collectMax }, (outcome) => {
-      if (outcome.kind === 'collected' && outcome.count === collectMax) collect();
-    });
+    loop.propose(
+      { kind: 'collect-tombstones', belowIndex, ...stable, ...(from && { from }), limit: collectMax },
+      (outcome) => {
+        if (outcome.kind !== 'collected') return;
+        if (outcome.count === collectMax || outcome.next !== undefined) collect(outcome.next);
+      },
+    );
   };
   const timer = setInterval(() => {
     const now = monoMs();

@@ -1,7 +1,7 @@
 import { must } from '../kernel/assert.ts';
 import { isReplicated, Kind } from './kinds.ts';
-import { removeEndedLockDelays } from './kv/lock-delays.ts';
-import { removeUnusedLockTerms } from './kv/lock-terms.ts';
+import { hasEnded } from './kv/lock-delays.ts';
+import { isUnusedNote } from './kv/lock-terms.ts';
 import type { Row } from './store.ts';
 import type { WriteScope } from './write-scope.ts';
 
@@ -20,13 +20,22 @@ export interface CollectTombstones {
   readonly stableStamp?: number;
   /** Limit for one commit, so that it stays short. */
   readonly limit: number;
+  /** `Collected.next` of the command before. */
+  readonly from?: SweepPosition;
 }
 
 export interface Collected {
   readonly kind: 'collected';
-  /** Number of removed tombstones. Below the limit, none are left to remove. */
+  /** The number of removed tombstones, or of removed local rows if that is higher. Below the limit, no tombstones are left. */
   readonly count: number;
+  /** The first local row that was not examined. Missing: all were. */
+  readonly next?: SweepPosition;
 }
+
+type SweepPosition = Pick<Row, 'kind' | 'key'>;
+
+/** A command examines this many local rows for each that it may remove. */
+const examinedPerRemoval = 8;
 
 /** `dropped` is called with each removed tombstone of a replicated kind. */
 export function collectTombstones(
@@ -42,12 +51,32 @@ export function collectTombstones(
     if (isReplicated(kind)) dropped(must(scope.view.get(kind, key)));
     scope.removeRow(kind, key);
   }
-  // Releases before 0.5 stored index floors with a value.
-  for (const { kind, key, value, modifyIndex } of [
-    ...scope.view.range(Kind.indexFloor, '', undefined, command.limit),
-  ])
-    if (value !== null && modifyIndex < belowIndex) scope.removeRow(kind, key);
-  removeEndedLockDelays(scope, command.limit);
-  removeUnusedLockTerms(scope, command.limit);
-  return { kind: 'collected', count: old.length };
+  const { count, next } = sweepLocalRows(scope, command, belowIndex);
+  return { kind: 'collected', count: Math.max(old.length, count), ...(next && { next }) };
+}
+
+/** Removes local rows that are no longer needed. No index finds them, so a series of commands examines all rows of their kinds. */
+function sweepLocalRows(
+  scope: WriteScope,
+  { from, limit }: CollectTombstones,
+  belowIndex: number,
+): Omit<Collected, 'kind'> {
+  const sweeps: readonly (readonly [Kind, (row: Row) => boolean])[] = [
+    [Kind.lockDelay, (row) => hasEnded(scope, row)],
+    [Kind.lockTerms, (row) => isUnusedNote(scope, row)],
+    // Releases before 0.5 stored index floors with a value.
+    [Kind.indexFloor, (row) => row.value !== null && row.modifyIndex < belowIndex],
+  ];
+  let [count, left] = [0, examinedPerRemoval * limit];
+  const first = from === undefined ? 0 : sweeps.findIndex(([kind]) => kind === from.kind);
+  for (const [kind, isUnneeded] of sweeps.slice(first)) {
+    for (const row of [...scope.view.range(kind, kind === from?.kind ? from.key : '', undefined, left + 1)]) {
+      if (count === limit || left === 0) return { count, next: { kind, key: row.key } };
+      left -= 1;
+      if (!isUnneeded(row)) continue;
+      scope.removeRow(kind, row.key);
+      count += 1;
+    }
+  }
+  return { count };
 }

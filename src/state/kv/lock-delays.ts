@@ -7,6 +7,9 @@ import type { WriteScope } from '../write-scope.ts';
 /** Longest lock-delay, whatever a session asked for (Consul's structs.MaxLockDelay). */
 export const lockDelayMsMax = 60_000;
 
+/** Each sweep reads all lock-delays of a group, so there must not be one for each delay that ends. */
+const groupSweepMsMin = 1000;
+
 /** All times in milliseconds. */
 interface LockDelay {
   /** The end by the wall clock. Only earlier versions read it. */
@@ -58,14 +61,11 @@ export function forgetLockDelay(scope: WriteScope, key: string): void {
   if (scope.groupId !== undefined) scope.delete(Kind.groupLockDelay, scope.groupId + key);
 }
 
-/** Removes lock-delays that have ended, `limit` at most. */
-export function removeEndedLockDelays(scope: WriteScope, limit: number): void {
-  for (const row of [...scope.view.range(Kind.lockDelay, '', undefined, limit)]) {
-    if (leftMs(scope, row) <= 0) scope.removeRow(row.kind, row.key);
-  }
+export function hasEnded(scope: WriteScope, lockDelay: Row): boolean {
+  return leftMs(scope, lockDelay) <= 0;
 }
 
-/** Deletes the ended lock-delays of the scope's group. Returns the milliseconds until the next one ends. */
+/** Deletes the ended lock-delays of the scope's group. Returns the milliseconds until it should be called again. */
 export function deleteEndedGroupLockDelays(scope: WriteScope): number {
   let nextMs = Infinity;
   for (const row of groupRows(scope, '')) {
@@ -73,7 +73,7 @@ export function deleteEndedGroupLockDelays(scope: WriteScope): number {
     if (left > 0) nextMs = Math.min(nextMs, left);
     else scope.deleteHeld(row);
   }
-  return nextMs;
+  return Math.max(nextMs, groupSweepMsMin);
 }
 
 function groupRows({ view, groupId }: WriteScope, prefix: string): readonly Row[] {

@@ -32,11 +32,8 @@ export function termsOfLock(view: ReadView, lock: Row): LockTerms {
   return noted?.session === lock.ix ? noted : decodeLockTerms(lock.value as Uint8Array);
 }
 
-/** Removes the notes of locks that were released, `limit` at most. */
-export function removeUnusedLockTerms(scope: WriteScope, limit: number): void {
-  for (const { key, value } of [...scope.view.range(Kind.lockTerms, '', undefined, limit)]) {
-    const session = value && decodeValue<NotedTerms>(value).session;
-    const lock = scope.view.get(Kind.kv, key);
-    if (!lock?.value || lock.ix !== session) scope.removeRow(Kind.lockTerms, key);
-  }
+/** Whether the lock of a note was released. */
+export function isUnusedNote({ view }: WriteScope, { key, value }: Row): boolean {
+  const lock = view.get(Kind.kv, key);
+  return !lock?.value || lock.ix !== (value && decodeValue<NotedTerms>(value).session);
 }
