@@ -1,3 +1,4 @@
+import { batchesOf } from '../../../src/kernel/batches.ts';
 import { Task } from '../../../src/kernel/task.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
@@ -11,6 +12,19 @@ import type { CatalogList, ReplicationReader, SessionBehavior } from '../reader/
 /** More sessions than this are read by one list. */
 const singleReadsMax = 8;
 const rememberedMin = 1024;
+/** Reading one session costs Consul about as much as this many entries of a list. Guess. */
+const entriesPerSingleRead = 64;
+
+/** Which of the sessions that were asked for were alive, at an index of Consul. */
+interface SessionsRead {
+  readonly index: number;
+  readonly alive: ReadonlySet<string>;
+}
+
+interface HeldKey {
+  readonly row: Row;
+  readonly session: string;
+}
 
 /**
  * Knows which keys end with their session, as the results of Celery do. Any number of them may expire at once, so the breaker does
@@ -29,6 +43,12 @@ export class ExpiringKeys {
   readonly #unread = new Map<string, number>();
   readonly #onLasting: (keys: number) => void;
   #rememberedMax = rememberedMin;
+  /** The last list of all sessions. A session never comes back, so the list also serves parts of the keys that are compared later. */
+  #list: SessionsRead | undefined;
+  /** The lists that are being read. A step has its own reader, and does not wait for the slower one of replication. */
+  readonly #listing = new Map<ReplicationReader, Promise<unknown>>();
+  /** The sessions that were read singly since the last list, although there were more than `singleReadsMax` at once. */
+  #singleReads = 0;
 
   /** `onLasting`: see `lasting`. */
   constructor(deps: ReplicationDeps, timeline: number, onLasting: (keys: number) => void) {
@@ -73,13 +93,40 @@ export class ExpiringKeys {
       const session = this.#holderOf(row);
       return row && session && this.#deletesKeys.get(session) === true ? { row, session } : [];
     });
-    const lists = await readSessions([...new Set(held.map(({ session }) => session))], reader, signal);
-    if (lists.some(({ meta }) => meta.filtered || !meta.knownLeader)) return new Set();
-    const alive = new Set(lists.flatMap(({ items }) => items.map(({ id }) => id)));
-    const index = Math.max(0, ...lists.map(({ meta }) => meta.index ?? 0));
-    return new Set(
-      held.flatMap(({ row, session }) => (alive.has(session) || index <= row.stamp ? [] : row.key)),
+    const isOpen = (each: HeldKey): boolean => !provesEnd(this.#list, each);
+    while (this.#listing.has(reader) && held.some(isOpen)) await this.#listing.get(reader);
+    const open = new Set(held.filter(isOpen));
+    const reads = await this.#readAlive(
+      [...new Set([...open].map(({ session }) => session))],
+      reader,
+      signal,
     );
+    const ended = held.filter((each) => !open.has(each) || provesEnd(reads.get(each.session), each));
+    return new Set(ended.map(({ row }) => row.key));
+  }
+
+  /** A list is read only when single reads would have cost more since the last one. So the cost for each session is bounded. */
+  async #readAlive(
+    sessions: readonly string[],
+    reader: ReplicationReader,
+    signal: AbortSignal,
+  ): Promise<ReadonlyMap<string, SessionsRead | undefined>> {
+    const read = (id?: string): Promise<SessionsRead | undefined> =>
+      reader.sessionBehaviors(id, { signal }).then(sessionsRead);
+    const isMany = sessions.length > singleReadsMax;
+    if (isMany) this.#singleReads += sessions.length;
+    if (isMany && this.#singleReads * entriesPerSingleRead > this.#deletesKeys.size) {
+      this.#singleReads = 0;
+      const listing = read().then((list) => (this.#list = list));
+      const forget = (): boolean => this.#listing.delete(reader);
+      this.#listing.set(reader, listing.then(forget, forget));
+      const list = await listing;
+      return new Map(sessions.map((id) => [id, list]));
+    }
+    const reads = new Map<string, SessionsRead | undefined>();
+    for (const batch of batchesOf(sessions, singleReadsMax))
+      await Promise.all(batch.map(async (id) => reads.set(id, await read(id))));
+    return reads;
   }
 
   #holderOf(row: Row | undefined): string | undefined {
@@ -121,6 +168,16 @@ export class ExpiringKeys {
     await this.#deps.gateway.clock.sleep(restAfter(bytes, limits), signal);
     return 0;
   }
+}
+
+/** Undefined: the response may lack sessions that are alive. */
+function sessionsRead({ meta, items }: CatalogList<SessionBehavior>): SessionsRead | undefined {
+  if (meta.filtered || !meta.knownLeader) return undefined;
+  return { index: meta.index ?? 0, alive: new Set(items.map(({ id }) => id)) };
+}
+
+function provesEnd(read: SessionsRead | undefined, { row, session }: HeldKey): boolean {
+  return read !== undefined && read.index > row.stamp && !read.alive.has(session);
 }
 
 function readSessions(

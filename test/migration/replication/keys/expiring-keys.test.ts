@@ -57,6 +57,25 @@ test.each([
   expect(fixture.marks.filter((mark) => mark.startsWith('mass-delete'))).toEqual([]);
 });
 
+test('one list of sessions proves the expiry of keys in many parts', async () => {
+  const { source } = all;
+  const many = Array.from({ length: 1200 }, (_, nth) => ({
+    key: `results/${nth % 40}/${nth}`,
+    id: randomUUID(),
+  }));
+  for (const { id } of many) source.sessions.set(id, 'delete');
+  source.sessionIndex = ++source.index;
+  for (const { key, id } of many) source.set(key, 'x', { session: id, lockIndex: 1 });
+  const fixture = await copied(await all.mirrored({ other: 'x' }, { limits: { leafNamesMax: 32 } }));
+  const ended = many.slice(0, 800);
+  source.sessionReads = 0;
+  for (const { id } of ended) source.sessions.delete(id);
+  source.sessionIndex = source.delete(...ended.map(({ key }) => key));
+  await all.caughtUp(fixture);
+  expect(source.sessionReads).toBe(1);
+  expect(fixture.marks.filter((mark) => mark.startsWith('mass-delete'))).toEqual([]);
+});
+
 test('the breaker asks about deleted keys whose sessions are alive', async () => {
   store('delete');
   const fixture = await copied(await all.mirrored({ other: 'x' }));
