@@ -18,6 +18,7 @@ import type { LightAgentsPort } from '../../compat/light/light-agents-port.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { keepUsage } from './kept-usage.ts';
 import type { State } from './open-state.ts';
+import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Task } from '../../src/kernel/task.ts';
 
 export interface IncidentParts extends Pick<State, 'journal' | 'space'> {
@@ -101,7 +102,13 @@ export function openIncidents(parts: IncidentParts): Incidents {
   const gateways = new AllGateways(fleet.port, async (call) => {
     if (call.kind === 'purge') return purge(call.prefix);
     if (call.kind === 'top') return look();
-    return ownDependencies(fleet.machine.replica.view, fleet.port, counts, parts.lightAgents().attachments);
+    const steps = ownDependencies(
+      fleet.machine.replica.view,
+      fleet.port,
+      counts,
+      parts.lightAgents().attachments,
+    );
+    return scheduler.run('finding what clients need of other regions', steps);
   });
   return {
     port: {

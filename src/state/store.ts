@@ -92,6 +92,11 @@ export interface Projected<T> {
   values(from?: string): Iterable<T>;
 }
 
+export interface IndexedKey {
+  readonly ix: string;
+  readonly key: string;
+}
+
 export interface KeyRange {
   readonly kind: Kind;
   readonly from: string;
@@ -126,6 +131,8 @@ export interface ReadView extends RowView {
   tombstoneCount(belowIndex?: number): number;
   /** The live rows of a kind that have a secondary key (all locked keys, for example), in no order. */
   indexed(kind: Kind): Iterable<Row>;
+  /** One page of `indexed`, ordered by secondary key and key. It reads no rows, and may show writes that are not on disk yet. */
+  indexedKeys(kind: Kind, after: IndexedKey, limit: number): readonly IndexedKey[];
   /** The highest table index of all kinds, including kinds that only a newer version knows. */
   highestIndex(): number;
   /** Highest seq ever stored for an origin, 0 when none. It does not fall when rows are removed. */

@@ -16,6 +16,7 @@ import {
   type SetAsideTable,
   type Snapshot,
   type Store,
+  type IndexedKey,
 } from '../../src/state/store.ts';
 import type { CheckValue } from '../../src/state/values.ts';
 import { KeyRecorders } from '../../src/io/store/key-recorders.ts';
@@ -196,6 +197,15 @@ export class MemoryStore implements Store {
   *indexed(kind: Kind): Iterable<Row> {
     for (const rows of this.#tables.get(kind)?.byIx.values() ?? [])
       yield* rows.valuesArray().filter(hasValue);
+  }
+
+  indexedKeys(kind: Kind, after: IndexedKey, limit: number): readonly IndexedKey[] {
+    const order = (a: IndexedKey, b: IndexedKey): number =>
+      compareUtf8(a.ix, b.ix) || compareUtf8(a.key, b.key);
+    return Array.from(this.indexed(kind), ({ ix, key }) => ({ ix: ix ?? '', key }))
+      .filter((each) => order(each, after) > 0)
+      .toSorted(order)
+      .slice(0, limit);
   }
 
   tableIndex(kind: Kind): number {

@@ -421,6 +421,24 @@ export function describeStore(title: string, open: () => StoreUnderTest): void {
       });
     });
 
+    test('the live keys with a secondary key are read in pages', () => {
+      withStore((store) => {
+        const held = [
+          ['s', 'b'],
+          ['s', 'd'],
+          ['t', 'a'],
+        ].map(([ix = '', key = '']) => ({ ix, key }));
+        putAll(store, [
+          ...held.map((each) => rowOf(each)),
+          rowOf({ key: 'c', ix: 's', value: null }),
+          rowOf({ key: 'e' }),
+        ]);
+        const first = store.indexedKeys(Kind.kv, { ix: '', key: '' }, 1);
+        expect(first).toEqual(held.slice(0, 1));
+        expect(store.indexedKeys(Kind.kv, { ix: 's', key: 'b' }, 5)).toEqual(held.slice(1));
+      });
+    });
+
     test('live sessions are read without the ended ones, also as they were in a snapshot', () => {
       withStore((store) => {
         const kind = Kind.session;

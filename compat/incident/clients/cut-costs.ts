@@ -1,5 +1,7 @@
 import * as z from 'zod/mini';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { Kind } from '../../../src/state/kinds.ts';
+import { inSnapshot } from '../../../src/state/scan-rows.ts';
 import { sessionValue } from '../../../src/state/sessions/health.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import { externalNodes, zoneOfKey } from '../../../src/state/zones/zones.ts';
@@ -38,40 +40,48 @@ export type Dependencies = z.infer<typeof dependenciesForm>;
 const listedMax = 20;
 const reportedMax = 1000;
 
-export function ownDependencies(
+export function* ownDependencies(
   view: ReadView,
   fleet: Fleet,
   counts: ClientCounts,
   { displaced: hosts, hasHomeSeed }: LightAgentsPort['attachments'],
-): Dependencies {
+): Steps<Dependencies> {
   const { region } = fleet.self('lan').facts;
   const [placeOf, ownerRegion] = [placesOf(view, fleet, farNodes(hosts)), ownerRegions(fleet)];
   const sums = new Map<string, Dependencies['prefixes'][number]>();
-  const lockFolders = new Set(heldLocks(view).map(({ key }) => usagePrefix(key)));
-  const watched = new Map<string, { place: string; prefix: string }>();
+  const farWatches: { place: string; prefix: string }[] = [];
   for (const row of counts.usage().rows) {
     const { host = '', prefix, uses } = row;
     const requests = uses.writes + uses.consistent;
-    const isStandby = lockFolders.has(prefix) && watches(row);
-    if (requests === 0 && !isStandby) continue;
+    if (requests === 0 && !watches(row)) continue;
     const [place, needs] = [placeOf(hostName(host)) ?? region, ownerRegion(prefix)];
     if (needs === undefined || needs === place) continue;
     const id = `${place} ${prefix}`;
-    if (isStandby && watched.size < reportedMax) watched.set(id, { place, prefix });
+    if (watches(row)) farWatches.push({ place, prefix });
     if (requests > 0)
       sums.set(id, { place, prefix, needs, requests: requests + (sums.get(id)?.requests ?? 0) });
   }
   const prefixes = [...sums.values()].toSorted((a, b) => b.requests - a.requests).slice(0, reportedMax);
-  return { region, hosts: [...hosts], prefixes, watched: [...watched.values()], hasHomeSeed };
+  const lockFolders = new Set<string>();
+  if (farWatches.length > 0) yield* forEach(heldLocks(view), ({ key }) => lockFolders.add(usagePrefix(key)));
+  const standbys = farWatches.filter(({ prefix }) => lockFolders.has(prefix));
+  const watched = new Map(standbys.map((each) => [`${each.place} ${each.prefix}`, each]));
+  return {
+    region,
+    hosts: [...hosts],
+    prefixes,
+    watched: [...watched.values()].slice(0, reportedMax),
+    hasHomeSeed,
+  };
 }
 
 /** Names that the caller may not read are hidden. Without other regions or far hosts the result has no region. */
-export function cutsOf(
+export function* cutsOf(
   view: ReadView,
   fleet: Fleet,
   { replies, missed }: Replies<Dependencies>,
   { rights }: Caller,
-): Cuts {
+): Steps<Cuts> {
   const told = [...replies.values()];
   const placeOf = placesOf(view, fleet, farNodes(told.flatMap(({ hosts }) => hosts)));
   const nodeName = (node: string): string => (rights.allows('node', node, 'read') ? node : hidden);
@@ -88,41 +98,38 @@ export function cutsOf(
   if (places.length < 2) return { Regions: [], Missed: [] };
 
   const ownerRegion = ownerRegions(fleet);
-  const held = heldLocks(view);
-  const locks = held.flatMap(({ key, node = '' }) => {
-    const [place, needs] = [placeOf(node), ownerRegion(key)];
-    if (place === undefined || needs === undefined || place === needs) return [];
-    const Node = rights.allows('session', node, 'read') ? nodeName(node) : hidden;
-    return { place, item: { Key: keyName(key), Node, Needs: needs } };
-  });
   const watchers = Map.groupBy(
     told.flatMap(({ watched = [] }) => watched),
     ({ prefix }) => prefix,
   );
-  const standbys = held.flatMap(({ key, node = '' }) => {
-    const needs = ownerRegion(key);
-    if (needs === undefined) return [];
+  const locks = new Tally<CutCost['Locks']['First'][number]>();
+  const standbys = new Tally<Required<CutCost>['Standbys']['First'][number]>();
+  yield* forEach(heldLocks(view), ({ key, node = '' }) => {
+    const [holder, needs] = [placeOf(node), ownerRegion(key)];
+    if (needs === undefined) return;
+    const shownNode = (): string => (rights.allows('session', node, 'read') ? nodeName(node) : hidden);
+    if (holder !== undefined && holder !== needs)
+      locks.add(holder, () => ({ Key: keyName(key), Node: shownNode(), Needs: needs }));
     // A holder watches its own lock, which is listed as lost.
-    return [...new Set(watchers.get(usagePrefix(key))?.map(({ place }) => place))]
-      .filter((place) => place !== needs && place !== placeOf(node))
-      .map((place) => ({ place, item: { Key: keyName(key), Needs: needs } }));
+    for (const place of new Set(watchers.get(usagePrefix(key))?.map((each) => each.place)))
+      if (place !== needs && place !== holder)
+        standbys.add(place, () => ({ Key: keyName(key), Needs: needs }));
   });
   const sessionRegion = sessionRegions(fleet);
-  const sessions = [...view.live(Kind.session)].flatMap((row) => {
+  const sessions = new Tally<CutCost['Sessions']['First'][number]>();
+  const countSession = (row: Row): void => {
     const { node, paired } = sessionValue(row);
     const [place, needs] = [placeOf(node), sessionRegion(row)];
-    if (paired === true || place === undefined || needs === undefined || place === needs) return [];
-    const isShown = rights.allows('session', node, 'read');
-    const Keys = view.keysByIndex(Kind.kv, row.key).filter((key) => view.get(Kind.kv, key)?.value);
-    return {
-      place,
-      item: {
-        Node: isShown ? nodeName(node) : hidden,
-        Keys: Keys.slice(0, listedMax).map(keyName),
-        Needs: needs,
-      },
-    };
-  });
+    if (paired === true || place === undefined || needs === undefined || place === needs) return;
+    sessions.add(place, () => ({
+      Node: rights.allows('session', node, 'read') ? nodeName(node) : hidden,
+      Keys: view
+        .indexedKeys(Kind.kv, { ix: row.key, key: '' }, listedMax)
+        .flatMap(({ ix, key }) => (ix === row.key ? keyName(key) : [])),
+      Needs: needs,
+    }));
+  };
+  yield* inSnapshot(view, (snapshot) => forEach(snapshot.live(Kind.session), countSession));
   const sums = new Map<string, Dependencies['prefixes'][number]>();
   for (const each of told.flatMap(({ prefixes }) => prefixes)) {
     const id = `${each.place} ${each.prefix}`;
@@ -152,10 +159,10 @@ export function cutsOf(
     HasGateways: regions.includes(place),
     RootZoneIn: root,
     Hosts: listed(hosts, place),
-    Locks: listed(locks, place),
-    Sessions: listed(sessions, place),
+    Locks: locks.at(place),
+    Sessions: sessions.at(place),
     Prefixes: listed(prefixes, place),
-    Standbys: listed(standbys, place),
+    Standbys: standbys.at(place),
     ExternalNodes: firstOf(catalog === '' || catalog === place ? [] : external),
     NewHostsLack: addressesToAdd(place),
   });
@@ -163,6 +170,21 @@ export function cutsOf(
 }
 
 const hidden = '<hidden>';
+
+/** Counts items by place, and makes only the first ones of each. */
+class Tally<T> {
+  readonly #places = new Map<string, { Count: number; First: T[] }>();
+
+  add(place: string, make: () => T): void {
+    const tally = this.#places.get(place) ?? { Count: 0, First: [] };
+    this.#places.set(place, tally);
+    if (tally.Count++ < listedMax) tally.First.push(make());
+  }
+
+  at(place: string): Listed<T> {
+    return this.#places.get(place) ?? firstOf([]);
+  }
+}
 
 function listed<T>(all: readonly { readonly place: string; readonly item: T }[], place: string): Listed<T> {
   return firstOf(all.filter((each) => each.place === place).map(({ item }) => item));
@@ -174,11 +196,7 @@ function firstOf<T>(items: readonly T[]): Listed<T> {
 
 function ownerRegions(fleet: Fleet): (key: string) => string | undefined {
   const zones = fleet.zones();
-  const known = new Map<string, string | undefined>();
-  return (key) => {
-    if (!known.has(key)) known.set(key, zoneOfKey(zones, key)?.region || undefined);
-    return known.get(key);
-  };
+  return (key) => zoneOfKey(zones, key)?.region || undefined;
 }
 
 function sessionRegions(fleet: Fleet): (session: Row) => string | undefined {

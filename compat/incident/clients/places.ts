@@ -38,12 +38,24 @@ export interface HeldLock {
   readonly node: string | undefined;
 }
 
-export function heldLocks(view: ReadView): readonly HeldLock[] {
-  return [...view.indexed(Kind.kv)].flatMap(({ key, value, ix: session }) => {
-    if (value === null || session === null) return [];
-    const row = getSession(view, session);
-    return { key, session, node: row?.value ? sessionValue(row).node : undefined };
-  });
+const locksPerPage = 256;
+
+/** All held locks, read in pages. A lock that changes hands between two pages may be missed, or seen twice. */
+export function* heldLocks(view: ReadView): Generator<HeldLock, void, void> {
+  let last = { ix: '', key: '' };
+  let node: string | undefined;
+  for (;;) {
+    const page = view.indexedKeys(Kind.kv, last, locksPerPage);
+    for (const lock of page) {
+      if (lock.ix !== last.ix) {
+        const row = getSession(view, lock.ix);
+        node = row?.value ? sessionValue(row).node : undefined;
+      }
+      last = lock;
+      yield { key: lock.key, session: lock.ix, node };
+    }
+    if (page.length < locksPerPage) return;
+  }
 }
 
 /** The nodes that no agent runs, neither Grapevine's nor Consul's. They are in no region, and the owner of their zone writes them. */

@@ -102,7 +102,8 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
   if (!query.has('cuts') || context.incidents === undefined) return json(body, query.has('pretty'));
   const reply = context.incidents
     .dependencies()
-    .then((told) => json({ ...body, Cuts: cutsOf(view, fleet, told, caller) }, query.has('pretty')));
+    .then((told) => context.scheduler.run('finding the cost of cuts', cutsOf(view, fleet, told, caller)))
+    .then((Cuts) => json({ ...body, Cuts }, query.has('pretty')));
   return { kind: 'deferred', reply };
 }
 

@@ -8,6 +8,8 @@ import { farNodes, heldLocks, placesOf } from '../../../compat/incident/clients/
 import type { DisplacedHost } from '../../../compat/light/displaced-host.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { scheduler } from '../../../src/runtime/scheduler.ts';
+import { heldFolders, type PlacedLock } from '../../report/usage/lock-places.ts';
 import { groupBy } from '../../report/counts.ts';
 import type { UsageSummary } from '../../report/usage/usage-model.ts';
 import type { PartContext } from '../../ports/parts.ts';
@@ -62,6 +64,11 @@ export function openFleetUsage(
     ]);
     const hosts = [...replies.values()].flatMap(({ displaced = [] }) => displaced);
     const placeOf = placesOf(gateway.view, must(routeContext()).agent.fleet, farNodes(hosts));
+    function* placed(): Iterable<PlacedLock> {
+      for (const lock of heldLocks(gateway.view))
+        if (!lock.key.startsWith(rehearsalPrefix)) yield { ...lock, region: placeOf(lock.node ?? '') };
+    }
+    const locks = await scheduler.run('summing up held locks', heldFolders(placed()));
     const summary = summarizeUsage(
       told.toSorted((a, b) => (a.gateway < b.gateway ? -1 : 1)),
       {
@@ -69,9 +76,7 @@ export function openFleetUsage(
         regions,
         servers: new Map(groups.map(({ name, seats }) => [name, seats.map((seat) => seat.name)])),
         placeOf,
-        locks: heldLocks(gateway.view)
-          .filter(({ key }) => !key.startsWith(rehearsalPrefix))
-          .map((lock) => ({ ...lock, region: placeOf(lock.node ?? '') })),
+        locks,
         nowMs: gateway.clock.fleetMs(),
       },
     );

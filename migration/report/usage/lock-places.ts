@@ -1,5 +1,6 @@
 import { hostName } from '../../../compat/incident/client-host.ts';
 import { usagePrefix, watches, type UsageRow } from '../../../compat/incident/clients/usage.ts';
+import { forEach, type Steps } from '../../../src/kernel/steps.ts';
 import { groupBy } from '../counts.ts';
 
 // Where locks belong. A leader writes once, often before the gateways were started, so a held lock counts by itself.
@@ -31,11 +32,51 @@ export const strayWritesMax = 5;
 
 export const clientId = ({ accessor, host, address }: UsageRow): string => `${accessor} ${host ?? address}`;
 
-export function lockFolders(rows: readonly PlacedRow[], locks: readonly PlacedLock[]): readonly LockFolder[] {
+/** What the held locks of one folder have in common. */
+interface HeldFolder {
+  /** Those of the holders, in lower case. */
+  readonly nodes: Set<string>;
+  readonly regions: Set<string>;
+  /** The regions of the holders in this folder and in all below it. */
+  readonly regionsBelow: Set<string>;
+  /** The folders in which a session of this one holds a lock. */
+  readonly sharingSessions: Set<string>;
+}
+
+export type HeldFolders = ReadonlyMap<string, HeldFolder>;
+
+/** Sums up the locks by their folders. It may pause, since every key can have a lock. */
+export function* heldFolders(locks: Iterable<PlacedLock>): Steps<HeldFolders> {
+  const folders = new Map<string, HeldFolder>();
+  const ofSession = new Map<string, Set<string>>();
+  yield* forEach(locks, ({ key, session, node, region }) => {
+    const prefix = usagePrefix(key);
+    const folder = folders.get(prefix) ?? {
+      nodes: new Set(),
+      regions: new Set(),
+      regionsBelow: new Set(),
+      sharingSessions: new Set(),
+    };
+    folders.set(prefix, folder);
+    if (node !== undefined) folder.nodes.add(node.toLowerCase());
+    if (region !== undefined) folder.regions.add(region);
+    ofSession.set(session, (ofSession.get(session) ?? new Set<string>()).add(prefix));
+  });
+  for (const prefixes of ofSession.values())
+    yield* forEach(prefixes, (prefix) => {
+      for (const other of prefixes) folders.get(prefix)?.sharingSessions.add(other);
+    });
+  yield* forEach(folders, ([prefix, { regions }]) => {
+    for (let end = prefix.indexOf('/'); end >= 0; end = prefix.indexOf('/', end + 1))
+      for (const region of regions) folders.get(prefix.slice(0, end + 1))?.regionsBelow.add(region);
+  });
+  return folders;
+}
+
+export function lockFolders(rows: readonly PlacedRow[], heldAt: HeldFolders): readonly LockFolder[] {
   const rowsAt = mapBy(rows, ({ prefix }) => prefix);
   const rowsOfClient = mapBy(rows, clientId);
   const rowsOfNode = mapBy(rows, ({ host = '' }) => hostName(host).toLowerCase());
-  const heldAt = mapBy(locks, ({ key }) => usagePrefix(key));
   const folded = rows.filter(({ isFolded }) => isFolded === true);
   const prefixes = [
     ...new Set([...heldAt.keys(), ...rows.flatMap(({ prefix, uses }) => (uses.locks > 0 ? prefix : []))]),
@@ -43,7 +84,7 @@ export function lockFolders(rows: readonly PlacedRow[], locks: readonly PlacedLo
 
   /** The rows of the clients that take the locks of a folder. */
   const rowsOfHolders = (prefix: string): readonly PlacedRow[] => {
-    const nodes = new Set(heldAt.get(prefix)?.flatMap(({ node }) => node?.toLowerCase() ?? []));
+    const nodes = heldAt.get(prefix)?.nodes ?? new Set<string>();
     const here = (rowsAt.get(prefix) ?? []).filter(
       ({ host = '', uses }) => uses.locks > 0 || nodes.has(hostName(host).toLowerCase()),
     );
@@ -52,35 +93,29 @@ export function lockFolders(rows: readonly PlacedRow[], locks: readonly PlacedLo
   };
 
   return prefixes.map((prefix) => {
-    const held = heldAt.get(prefix) ?? [];
-    const holders = [...new Set(held.flatMap(({ region }) => region ?? []))];
+    const held = heldAt.get(prefix);
+    const holders = [...(held?.regions ?? [])];
     const around = [...(rowsAt.get(prefix) ?? []), ...folded.filter((row) => prefix.startsWith(row.prefix))];
     const users = [
       ...holders,
       ...around
-        .filter((row) => row.uses.locks > 0 || (held.length > 0 && usesFolder(row)))
+        .filter((row) => row.uses.locks > 0 || (held !== undefined && usesFolder(row)))
         .map(({ region }) => region),
       // Each member of Patroni, and each contender of a semaphore, holds a lock of its own below the leader's folder.
-      ...(held.length === 0 || prefix === ''
-        ? []
-        : locks.flatMap(({ key, region }) => (key.startsWith(prefix) ? (region ?? []) : []))),
+      ...(held?.regionsBelow ?? []),
     ];
     // One host may run several programs. Each prefix belongs to the lock that is nearest to it in the tree of keys.
     const ofHolders = rowsOfHolders(prefix);
-    const sessions = new Set(held.map(({ session }) => session));
     const rivals = ofHolders
       .map((row) => row.prefix)
-      .filter(
-        (other) =>
-          other !== prefix && heldAt.get(other)?.every(({ session }) => !sessions.has(session)) === true,
-      );
+      .filter((other) => other !== prefix && heldAt.has(other) && held?.sharingSessions.has(other) !== true);
     const isOwn = (written: string): boolean =>
       rivals.every(
         (rival) => commonFolder([rival, written]).length <= commonFolder([prefix, written]).length,
       );
     const written = [
       ...ofHolders.flatMap((row) => (row.uses.writes > 0 && isOwn(row.prefix) ? row.prefix : [])),
-      ...locks.flatMap(({ key, session }) => (sessions.has(session) ? usagePrefix(key) : [])),
+      ...(held?.sharingSessions ?? []),
     ];
     return {
       prefix,

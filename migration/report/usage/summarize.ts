@@ -3,7 +3,7 @@ import { count } from '../../../compat/text/format.ts';
 import { groupBy } from '../counts.ts';
 import { hostName } from '../../../compat/incident/client-host.ts';
 import { constraintsOf } from './constraints.ts';
-import { lockFolders, type PlacedLock, type PlacedRow as Row } from './lock-places.ts';
+import { lockFolders, type HeldFolders, type PlacedRow as Row } from './lock-places.ts';
 import { addUses, noUses, type Usage } from '../../../compat/incident/clients/usage.ts';
 import { remotePrefixes } from './remote-prefixes.ts';
 import type { UsageSummary } from './usage-model.ts';
@@ -26,7 +26,7 @@ export interface FleetFacts {
   readonly servers: ReadonlyMap<string, readonly string[]>;
   /** The region where a host is now. Any other client is in the region of the gateway that it asks. */
   readonly placeOf: (node: string) => string | undefined;
-  readonly locks: readonly PlacedLock[];
+  readonly locks: HeldFolders;
   readonly nowMs: number;
 }
 

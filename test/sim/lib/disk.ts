@@ -24,6 +24,7 @@ export const readers: ReadonlySet<string> = new Set([
   'headSeq',
   'getMeta',
   'indexed',
+  'indexedKeys',
   'highestIndex',
   'kinds',
   'byDots',

@@ -1,5 +1,5 @@
 import { Kind } from '../../../state/kinds.ts';
-import type { Among, KeyRow, Row, ScannedRow } from '../../../state/store.ts';
+import type { Among, IndexedKey, KeyRow, Row, ScannedRow } from '../../../state/store.ts';
 import type { PageReader, PresentRows } from '../snapshot.ts';
 import { Snapshots } from '../snapshots.ts';
 import { verified } from './checksum.ts';
@@ -125,6 +125,12 @@ export class SqliteConnection implements PresentRows {
   /** See `ReadView.indexed`. */
   indexed(kind: Kind): Row[] {
     return this.statement(this.#select('live_rows_by_ix', kind)).all(kind).map(verified);
+  }
+
+  indexedKeys(kind: Kind, { ix, key }: IndexedKey, limit: number): IndexedKey[] {
+    const rows = rowsBy('live_rows_by_ix', kind, this.#indexes);
+    const sql = `SELECT ix, key FROM ${rows} AND kind = ? AND (ix, key) > (?, ?) ORDER BY ix, key LIMIT ?`;
+    return this.statement(sql).all(kind, ix, key, limit) as IndexedKey[];
   }
 
   /** The beginning of a query whose first parameter is the kind. */

@@ -14,6 +14,7 @@ import type {
   SlicedTransaction,
   Snapshot,
   Store,
+  IndexedKey,
 } from '../../../state/store.ts';
 import { KeyRecorders } from '../key-recorders.ts';
 import { RegisterMap } from '../register-map.ts';
@@ -150,6 +151,11 @@ export class SqliteStore implements Store {
   tombstoneCount(belowIndex = Number.MAX_SAFE_INTEGER): number {
     const sql = 'SELECT count(*) FROM registers WHERE value IS NULL AND modify_index < ?';
     return this.#afterWrites(sql).pluck().get(belowIndex) as number;
+  }
+
+  indexedKeys(kind: Kind, after: IndexedKey, limit: number): readonly IndexedKey[] {
+    this.#write();
+    return this.#connection.indexedKeys(kind, after, limit);
   }
 
   indexed(kind: Kind): Iterable<Row> {

@@ -7,7 +7,8 @@ import { summarizeUsage } from '../../../../migration/report/usage/summarize.ts'
 import { ClientCounts } from '../../../../compat/incident/clients/client-counts.ts';
 import { savedUsageForm } from '../../../../compat/incident/clients/saved-usage.ts';
 import { rowsMax, tiesMax } from '../../../../compat/incident/clients/usage.ts';
-import type { PlacedLock } from '../../../../migration/report/usage/lock-places.ts';
+import { heldFolders, type PlacedLock } from '../../../../migration/report/usage/lock-places.ts';
+import { atOnce } from '../../../../src/kernel/steps.ts';
 import { leftLines, usageLines } from '../../../../migration/report/usage/usage-text.ts';
 import type { Ownership } from '../../../../migration/report/usage/zone-layout.ts';
 import { apiRequest } from '../../../support/state.ts';
@@ -71,7 +72,7 @@ class Workload {
       regions,
       servers: new Map(),
       placeOf: (node) => this.places.get(node),
-      locks: this.locks,
+      locks: atOnce(heldFolders(this.locks)),
       nowMs,
     });
   }
