@@ -13,6 +13,7 @@ import { SubjectCounter } from '../migration/report/subjects/subject-counter.ts'
 import { startRealConsul } from '../test/support/real-consul.ts';
 import { Clients, type Round } from './migration/clients.ts';
 import { type MigratingGateway, startMigratingGateway, until } from './migration/migrating-gateway.ts';
+import { mostGates } from '../test/support/skips.ts';
 
 // `npm run build && node bench/counting.ts`: the CPU time of counting a response, as a share of all that a migrating gateway spends
 // on a request. A gateway cannot turn counting off, so counting is measured here, without sockets. The gateway is a real one, and
@@ -111,7 +112,7 @@ try {
   migrating = await startMigratingGateway(consul.url);
   for (const steps of [[], ['mirror', 'dual', 'shadow'], ['local-reads'], ['cutover']] as const) {
     for (const phase of steps) {
-      const order = { prefix: 'app/', phase, override: true, reason: 'a bench has no time' };
+      const order = { prefix: 'app/', phase, skip: mostGates, reason: 'a bench has no time' };
       const { client } = migrating;
       await until(phase, 120, async () =>
         /"result":\s*"done"/.test(

@@ -3,6 +3,7 @@ import { startGateway, type GatewayProcess } from '../test/support/gateway-proce
 import { startRealConsul, type RealConsul } from '../test/support/real-consul.ts';
 import { median } from './percentiles.ts';
 import { wrk } from './wrk.ts';
+import { mostGates } from '../test/support/skips.ts';
 
 // `GRAPEVINE_BENCH_ONLY=rights npm run bench`, and a part of `npm run bench`: what it costs to look at rights. Two gateways have
 // taken over all keys, one from a Consul with ACLs, the other from one without, and take turns. The token of the GETs has ten
@@ -50,7 +51,7 @@ async function takeOver(consul: RealConsul): Promise<GatewayProcess> {
     },
   });
   for (const phase of phases.slice(1)) {
-    const order = { prefix: '', phase, override: true, reason: 'a benchmark' };
+    const order = { prefix: '', phase, skip: mostGates, reason: 'a benchmark' };
     const endMs = Date.now() + stepMsMax;
     for (let said = ''; !said.includes('"result":"done"');) {
       if (Date.now() > endMs) throw new Error(`no step to ${phase}: ${said}`);

@@ -37,7 +37,7 @@ export interface Gate {
   /** `unknown` is never green. */
   readonly state: 'green' | 'red' | 'unknown';
   readonly detail: string;
-  /** From the gate's row, while the gate is not green. Release 0.6 leaves both out. */
+  /** From the gate's row, while the gate is not green. */
   readonly question?: string;
   readonly remedy?: string;
   /** `detail` is the text of this problem. */
@@ -46,12 +46,12 @@ export interface Gate {
   readonly keys?: readonly string[];
   /** `detail` names nodes or services. It is shown to a token that may read the whole catalog. */
   readonly namesCatalog?: true;
-  /** What other tokens are shown in its place. Releases up to 0.7 leave it out. */
+  /** What other tokens are shown in its place. */
   readonly redacted?: string;
   /** The gate is green and blocks nothing, but the operator should read `detail`. */
   readonly warns?: true;
-  /** What passes the gate while it is not green: only `-skip NAME`, or nothing. Left out: `-skip NAME` or `-override`. */
-  readonly passedBy?: 'skip' | 'nothing';
+  /** Set if `-skip` does not pass the gate. */
+  readonly passedBy?: 'nothing';
   /** The gate is red for something that has happened, and passes by this time (wall clock) unless it happens again. */
   readonly passesAtMs?: number;
   /** The gate may pass by itself within this time, so `migrate run` waits that long each time that it turns red. */

@@ -19,7 +19,7 @@ function stepsText({ steps, only, passedBy }: Row): string {
     steps.includes('rollback') && 'rollback',
     steps.includes('import') && 'import of ACLs',
     only && (only === 'kv' ? 'keys only' : 'catalog only'),
-    passedBy && (passedBy === 'nothing' ? 'cannot be skipped' : 'not passed by `-override`'),
+    passedBy && 'cannot be skipped',
   ]
     .filter(Boolean)
     .join('; ');

@@ -3,6 +3,7 @@ import type { Phase } from '../../src/state/migration/phases.ts';
 import { FleetClient } from '../../test/support/fleet-client.ts';
 import { startAgent } from '../../test/support/agent-process.ts';
 import { gatewayCommand, type GatewayProcess } from '../../test/support/gateway-process.ts';
+import { mostGates } from '../../test/support/skips.ts';
 
 const base = '/v1/grapevine/migration';
 
@@ -88,7 +89,12 @@ export async function step(
   const made = { heldMs: null as number | null, calledOff: 0 };
   let last = '';
   await until(`${phase} of ${JSON.stringify(rule)}`, 120, async () => {
-    const order = { ...rule, phase, reason: 'a bench has no time', override: phase === 'cutover' };
+    const order = {
+      ...rule,
+      phase,
+      reason: 'a bench has no time',
+      skip: phase === 'cutover' ? mostGates : [],
+    };
     const answer = await client.put(`${base}/step`, JSON.stringify(order));
     last = answer.text;
     if (answer.status !== 200) return false;

@@ -140,7 +140,6 @@ function registerContested(migrate: Command): void {
   addClientFlags(
     migrate
       .command('contested')
-      .alias('quarantine')
       .summary('List contested keys: written at Consul after their cutover')
       .description(
         'Lists keys below PREFIX that were written directly at Consul after the cutover. Reverse replication leaves them\n' +

@@ -28,7 +28,6 @@ interface PhaseFlags extends MigrateFlags {
   readonly dryRun?: boolean;
   readonly reason?: string;
   readonly skip?: readonly string[];
-  readonly override?: boolean;
   readonly without?: readonly string[];
   readonly hold?: string;
   readonly evidence?: string;
@@ -81,8 +80,7 @@ async function showPlanProgress(flags: MigrateFlags, over: AbortSignal): Promise
     await systemClock.sleep(progressMs, over);
     if (over.aborted) break;
     const asked = await readProgress(flags).catch(() => undefined);
-    // A gateway of an earlier release answers with another plan.
-    if (asked === undefined || (asked !== null && asked.total === undefined)) break;
+    if (asked === undefined) break;
     if (asked !== null) display.step({ phase: 'keys', ...asked, detail: '' });
   }
   display.end();
@@ -116,12 +114,6 @@ function registerPhase(migrate: Command): void {
         ),
       )
       .addOption(
-        boolFlag(
-          'override',
-          'Skip most gates at once, also those that you did not expect to be red. Prefer -skip. Needs -reason.',
-        ).hideHelp(),
-      )
-      .addOption(
         textFlag(
           'evidence',
           'duration',
@@ -152,7 +144,7 @@ Exit codes: 0 done, or a dry run whose gates are green or named by -skip; 1 refu
 or not yet applied by every gateway (the output says which); 2 usage.`,
     )
     .action(async (prefix: string, phase: string, flags: PhaseFlags) => {
-      const { kind, dryRun, reason, skip, override, without, hold, evidence } = flags;
+      const { kind, dryRun, reason, skip, without, hold, evidence } = flags;
       if (phase === 'cutover' && kind !== 'catalog' && dryRun !== true && flags.json !== true)
         console.log(`Warning: ${closeConnectionsText}`);
       if (flags.json !== true && (phase === 'shadow' || phase === 'local-reads'))
@@ -165,14 +157,11 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
         'Error stepping',
         'step',
         // JSON leaves out what is undefined.
-        { prefix, phase, kind, dryRun, reason, skip, override, without, hold, evidence },
+        { prefix, phase, kind, dryRun, reason, skip, without, hold, evidence },
         renderStep,
         ({ result, gates, overridden }) =>
           result === 'would'
-            ? gates.every(
-                ({ name, state }) =>
-                  state === 'green' || (skip?.includes(name) === true && overridden.includes(name)),
-              )
+            ? gates.every(({ name, state }) => state === 'green' || overridden.includes(name))
             : result === 'done',
       );
     });

@@ -114,7 +114,7 @@ Exit codes: 0 equal; 1 different, or not shown to be equal; 2 usage or I/O; 130 
 }
 
 function registerAcl(migrate: Command): void {
-  addCommonFlags(
+  addSideFlags(
     migrate
       .command('acl')
       .summary("Import Consul's ACLs, as the last step of a migration")
@@ -142,7 +142,7 @@ Exit codes: 0 imported; 1 imported in part (the output says what is missing); 2 
     });
 }
 
-function addCommonFlags(command: Command): Command {
+function addSideFlags(command: Command): Command {
   const gateway = [
     textFlag(
       'to',
@@ -152,14 +152,18 @@ function addCommonFlags(command: Command): Command {
     textFlag('to-token', 'token', 'Token for the gateway. Default: $GRAPEVINE_HTTP_TOKEN.'),
     textFlag('to-ca-file', 'file', 'CA that signed the certificate of the gateway. Default: $CONSUL_CACERT.'),
   ];
+  addSourceFlags(command);
+  for (const flag of gateway) command.addOption(flag.helpGroup('The gateway:'));
+  return command;
+}
+
+function addCommonFlags(command: Command): Command {
   const selection = [
     listFlag('prefix', 'prefix', 'Keys under this prefix only; the catalog is not affected.'),
     boolFlag('kv-only', 'Leave the catalog out.'),
     boolFlag('catalog-only', 'Leave the keys out.'),
   ];
-  addSourceFlags(command);
-  for (const flag of gateway) command.addOption(flag.helpGroup('The gateway:'));
-  // `migrate acl` ignores these, and accepts them because earlier releases did.
-  for (const flag of selection) command.addOption(flag.helpGroup('What:').hideHelp(command.name() === 'acl'));
+  addSideFlags(command);
+  for (const flag of selection) command.addOption(flag.helpGroup('What:'));
   return command;
 }

@@ -4,7 +4,7 @@
 //
 // Mechanism: gate-facts.ts gathers facts from all gateways and from Consul. The rows of table.ts judge them.
 //
-// Invariant: a gate that `-override` does not skip has no say in a rollback, so an operator can always go back.
+// Invariant: a gate that cannot be skipped has no say in a rollback, so an operator can always go back.
 
 import { phases } from '../../src/state/migration/phases.ts';
 import { questions, type Gate, type GateFinding, type GateRow } from '../gate.ts';
@@ -13,7 +13,7 @@ import type { GateFacts } from './facts.ts';
 
 export type { Gate };
 
-/** Names of gates whose override changes what a step does. */
+/** Skipping one of these gates changes what a step does. */
 export const heldLocks = 'no-held-locks';
 export const writesPastGateways = 'no-writes-past-the-gateways';
 export const indexesGrow = 'indexes-grow';

@@ -1,14 +1,10 @@
 import { plural } from '../../compat/text/format.ts';
 import { gateNames, type Gate } from './gates.ts';
-import type { StepOrder } from '../steps/step-order.ts';
 
 // Which gates an operator's request passes although they are not green.
 
-type Passes = Pick<StepOrder, 'override' | 'skip'>;
-
-export function isSkipped({ name, passedBy }: Gate, order: Passes): boolean {
-  if (passedBy === 'nothing') return false;
-  return order.skip.includes(name) || (order.override && passedBy === undefined);
+export function isSkipped({ name, passedBy }: Gate, skip: readonly string[]): boolean {
+  return passedBy !== 'nothing' && skip.includes(name);
 }
 
 /**
@@ -22,16 +18,10 @@ export function skipProblem(skip: readonly string[]): string | undefined {
   return `cannot skip ${named}: there is no such gate. Give one name with each -skip. The gates are ${gateNames.join(', ')}`;
 }
 
-/** Names the gates that block a step, and says for which of them the flags that were given do not count. */
-export function blockedText(blocking: readonly Gate[], order: Passes): string {
+/** Names the gates that block a step, and says which of them `-skip` has named in vain. */
+export function blockedText(blocking: readonly Gate[], skip: readonly string[]): string {
   const names = blocking.map(({ name }) => name);
-  const notes = blocking.flatMap(({ name, passedBy }) => {
-    if (passedBy === 'nothing' && (order.override || order.skip.includes(name)))
-      return [`${name} cannot be skipped`];
-    return passedBy === 'skip' && order.override
-      ? [`-override does not pass ${name}, only "-skip ${name}"`]
-      : [];
-  });
+  const notes = names.filter((name) => skip.includes(name)).map((name) => `${name} cannot be skipped`);
   return [`${plural(names.length, 'gate is', 'gates are')} not green: ${names.join(', ')}`, ...notes].join(
     '; ',
   );

@@ -136,7 +136,6 @@ export const gateTable: readonly Row[] = [
     question: 'replication',
     steps: ['local-reads', 'cutover', 'final'],
     only: 'kv',
-    passedBy: 'skip',
     judge: ({ from, progress, reverse }) =>
       judgeUncopiedKeys((from === 'cutover' ? reverse : progress)?.uncopied),
     requires: 'No key is too large for the gateways, or has a name that they cannot store.',
@@ -147,7 +146,6 @@ export const gateTable: readonly Row[] = [
     question: 'replication',
     steps: upToCutover('local-reads'),
     only: 'catalog',
-    passedBy: 'skip',
     judge: ({ hiddenServices }) => judgeNodeNames(hiddenServices),
     requires: 'No gateway has the name of a node with services at Consul, because it would hide them.',
     remedy:
@@ -157,7 +155,6 @@ export const gateTable: readonly Row[] = [
     name: 'servers-swapped',
     question: 'gateways',
     steps: upToCutover('local-reads'),
-    passedBy: 'skip',
     judge: ({ swappedServers }) => judgeSwappedServers(swappedServers),
     requires:
       "In a migration in place, every gateway has its server's client ports, and runs the same services and checks as Consul there.",
@@ -175,7 +172,6 @@ export const gateTable: readonly Row[] = [
     name: 'acl-verdicts',
     question: 'access',
     steps: ['local-reads', 'cutover', 'import'],
-    passedBy: 'skip',
     judge: ({ verdicts }) => judgeVerdicts(verdicts),
     atImport: ({ verdicts }) => judgeVerdicts(verdicts),
     requires: 'The gateways allow and deny what Consul does, for every token that clients have used.',

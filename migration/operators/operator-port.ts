@@ -94,8 +94,6 @@ const noOwner: Outcome = {
   isPassing: true,
   body: 'the gateway that owns the zone of this prefix is no member, or its group has no leader: see "grapevine status"',
 };
-/** Gateways of earlier releases recognise a misdirected request by this ending. */
-const takenOver = 'has taken over this task: try again';
 const contestedShown = 1000;
 
 const done = (body: unknown = {}): MigrationAnswer => ({ status: 200, body });
@@ -128,10 +126,15 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       // A request is forwarded only once, because two gateways may each consider the other responsible (rule O1). Any gateway
       // with `migration.source` may serve a request that only reads.
       if (hasConsul(context) && (what === 'plan' || what === 'verify')) return here();
-      return { status: 409, body: `${nodeName} ${takenOver}`, isMisdirected: true, isPassing: true };
+      return {
+        status: 409,
+        body: `${nodeName} has taken over this task: try again`,
+        isMisdirected: true,
+        isPassing: true,
+      };
     }
     try {
-      return withMisdirected(await ask(gateway, nodeName, calls.operatorRequest, { what, body }));
+      return await ask(gateway, nodeName, calls.operatorRequest, { what, body });
     } catch (error) {
       return { status: 500, body: errorText(error) };
     }
@@ -304,10 +307,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     }
     throw new Error('it does not know this order');
   };
-  serve(gateway, calls.operatorRequest, async ({ what, body }) => ({
-    isMisdirected: false,
-    ...(await handleForwarded(what, body)),
-  }));
+  serve(gateway, calls.operatorRequest, ({ what, body }) => handleForwarded(what, body));
   serve(gateway, calls.panic, ({ prefix }) => {
     panicHere(phases, parts.panicked, prefix);
     return {};
@@ -335,14 +335,6 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       return shownTo(caller, what, answer);
     },
   };
-}
-
-/** Gateways of earlier releases do not send `isMisdirected`, so it is derived from their text. */
-function withMisdirected(reply: Outcome): Outcome {
-  const { status, body } = reply;
-  const byText =
-    status === 409 && typeof body === 'string' && (body === noOwner.body || body.endsWith(takenOver));
-  return { ...reply, isMisdirected: reply.isMisdirected ?? byText };
 }
 
 /** An order whose body has to fit a schema. */

@@ -124,7 +124,6 @@ async function makeStep(
     reason: 'rehearsal',
     // The write pause checks this gate again, unless it is named here. A real cutover has its own check.
     skip: [indexesGrow],
-    override: false,
     without: [],
   };
   for (let attempt = 1; ; attempt += 1) {
@@ -192,7 +191,7 @@ async function writeHere({ gateway }: PartContext, key: string, value: string | 
   if (outcome.kind !== 'kv') throw new Error('message' in outcome ? outcome.message : outcome.kind);
 }
 
-/** Earlier releases kept the rule after a rehearsal that went well. This removes such a rule. */
+/** In the data of an old release, the rule of a rehearsal that went well is still there. Its owner removes it with a normal write. */
 export function openRehearsalCleanup(
   context: PartContext,
   rehearsals: LastRehearsal,

@@ -65,7 +65,7 @@ export interface StepReport {
   /** Gateways that do not act on the step yet, and why. */
   readonly waitingFor: readonly LateGateway[];
   readonly message: string;
-  /** Of a step that was called off. Release 0.6 leaves it out. */
+  /** Of a step that was called off. */
   readonly cause?: Cause;
   /** How long writes were paused; null: they were not. */
   readonly heldMs: number | null;
@@ -156,7 +156,7 @@ export class StepCoordinator {
     }
     const mistyped = skipProblem(order.skip);
     if (mistyped !== undefined) return { refused: mistyped, status: 400 };
-    if ((order.override || order.skip.length > 0) && order.reason.trim() === '') {
+    if (order.skip.length > 0 && order.reason.trim() === '') {
       return {
         refused: 'skipping a gate needs a reason: it is kept, and printed in every later report',
         status: 400,
@@ -220,9 +220,9 @@ export class StepCoordinator {
     );
     const gates = gatesOf(facts);
     const open = gates.filter((gate) => gate.state !== 'green' && !isPassedOver(gate));
-    const blocking = open.filter((gate) => !isSkipped(gate, order));
+    const blocking = open.filter((gate) => !isSkipped(gate, order.skip));
     const isBlocked = blocking.length > 0;
-    const blocked = blockedText(blocking, order);
+    const blocked = blockedText(blocking, order.skip);
     const report = {
       kind: of,
       prefix,
@@ -231,7 +231,7 @@ export class StepCoordinator {
       dryRun: order.dryRun,
       gates,
       actions: [...actionsOf(of, before.phase, to), ...settingsAdvice(this.#context, of, before.phase, to)],
-      overridden: open.filter((gate) => isSkipped(gate, order)).map(({ name }) => name),
+      overridden: open.filter((gate) => isSkipped(gate, order.skip)).map(({ name }) => name),
       rule: before.rule ?? null,
       waitingFor: [],
       heldMs: null,
@@ -240,7 +240,7 @@ export class StepCoordinator {
       return { ...report, result: 'would', message: isBlocked ? blocked : 'the step could be made' };
     }
     if (isBlocked) return { ...report, result: 'blocked', message: `${blocked}. Nothing was changed` };
-    const isUnchecked = order.override || order.skip.includes(heldLocks) || isRehearsalRule({ of, prefix });
+    const isUnchecked = order.skip.includes(heldLocks) || isRehearsalRule({ of, prefix });
     const judged = isUnchecked ? undefined : facts.holders?.sessions;
     const untilKept = async (): Promise<void> => {
       if (of === 'kv') await this.#parts.reverse.untilKept({ prefix }, keeperMs);
@@ -380,7 +380,7 @@ export class StepCoordinator {
         pausedMs: 0,
       };
     const participants = this.#participants(order.without);
-    // `-override` skips the gates that were red when the operator looked. It does not leave out gateways that have failed since.
+    // Skipping a gate leaves no gateway out. Only `-without` does.
     const missing = gateway
       .gateways()
       .filter(({ alive, nodeName }) => !alive && !order.without.includes(nodeName))

@@ -21,8 +21,8 @@ export const stepOrder = z.strictObject({
   reason: reasonSchema.default(''),
   /** Names of gates that do not block the step. */
   skip: z.array(z.string().max(256)).max(64).default([]),
-  /** Skips all gates but those that say otherwise (`Gate.passedBy`). */
-  override: z.boolean().default(false),
+  /** The UI of release 0.9 sends `false` with every step. */
+  override: z.literal(false, 'it was removed: name each gate that you skip with -skip').optional(),
   /** Names of gateways that the step does not wait for. */
   without: z.array(z.string().max(256)).max(1000).default([]),
   /** How long writes may be paused, as `limits.hold`, in place of it. */

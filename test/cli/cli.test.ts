@@ -101,16 +101,29 @@ describe('help', () => {
     ).toMatch(order);
   });
 
+  test.each([[['swap'], /-keep-node [^]*-gateway=<[^]*help agent/, ['-bootstrap', '-data-dir=x']]])(
+    'of %j hides rare flags, which are still accepted',
+    async (path, shown, hidden) => {
+      const { out } = await grapevine('help', ...path);
+      expect(out).toMatch(shown);
+      for (const flag of hidden) expect(out).not.toContain(`\n  ${flag.replace('=x', '')}`);
+      // The first unknown flag is named, and the command does not run.
+      expect((await grapevine(...path, ...hidden, '-unknown')).err).toContain('not defined: -unknown.');
+    },
+  );
+
   test.each([
-    [['swap'], /-keep-node [^]*-gateway=<[^]*help agent/, ['-bootstrap', '-data-dir=x']],
-    [['migrate', 'phase'], /-skip=/, ['-override']],
-    [['migrate', 'acl'], /-skip=/, ['-prefix=x', '-kv-only', '-catalog-only']],
-  ])('of %j hides rare flags, which are still accepted', async (path, shown, hidden) => {
-    const { out } = await grapevine('help', ...path);
-    expect(out).toMatch(shown);
-    for (const flag of hidden) expect(out).not.toContain(`\n  ${flag.replace('=x', '')}`);
-    // The first unknown flag is named, and the command does not run.
-    expect((await grapevine(...path, ...hidden, '-unknown')).err).toContain('not defined: -unknown.');
+    ['phase app/ cutover -override', 'not defined: -override'],
+    ['phase app/ cutover -opens=app/*', 'not defined: -opens'],
+    ['acl -prefix=app/', 'not defined: -prefix'],
+    ['acl -kv-only', 'not defined: -kv-only'],
+    ['acl -catalog-only', 'not defined: -catalog-only'],
+    ['quarantine', 'quarantine'],
+  ])('is pointed to by "migrate %s", an old spelling that is refused', async (line, message) => {
+    expect(await grapevine('migrate', ...line.split(' '))).toMatchObject({
+      code: 2,
+      err: expect.stringContaining(message),
+    });
   });
 
   test('of report diff gives the limits that it names with their defaults', async () => {
@@ -180,7 +193,7 @@ describe('a shell that completes', () => {
     ['grapevine kv put -ac', '-acquire'],
     ['grapevine kv put --ac', '--acquire'],
     ['grapevine help zone t', 'takeover'],
-    ['grapevine migrate quarantine -keep-h', '-keep-here'],
+    ['grapevine migrate contested -keep-h', '-keep-here'],
     ['grapevine nothing ', ''],
   ])('%j gets %j', async (line, candidates) => {
     process.env['COMP_LINE'] = line;

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
+import { skipMostGates } from '../support/skips.ts';
 
 describeRealConsul('a consistent list over Consul and the gateways', () => {
   let consul: AgentProcess;
@@ -18,7 +19,7 @@ describeRealConsul('a consistent list over Consul and the gateways', () => {
     });
     for (const phase of ['mirror', 'dual', 'shadow', 'local-reads', 'cutover']) {
       await fleet.until(phase, async () => {
-        const order = ['phase', 'app/moved/', phase, '-override', '-reason', 'a test is short'];
+        const order = ['phase', 'app/moved/', phase, ...skipMostGates, '-reason', 'a test is short'];
         const { code, stdout, stderr } = await fleet.gateway('g1').cli('migrate', ...order);
         if (code === 0 || `${stdout}${stderr}`.includes(`is in phase ${phase}`)) return true;
         throw new Error(stdout + stderr);

@@ -19,6 +19,7 @@ import { AclCluster, root as management } from '../migration/acl/acl-cluster.ts'
 import { policyOfHelp, runTry } from '../support/first-look.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import { copiesFromContext, readDockerStages } from './docker-files.ts';
+import { skipMostGates } from '../support/skips.ts';
 
 const root = projectRoot();
 const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8')) as { version: string };
@@ -167,7 +168,7 @@ function migrates(): void {
     const migrate = (...args: readonly string[]): Promise<string> =>
       run(program, ['migrate', ...args, `-http-addr=${gateway.url}`], place);
     for (const phase of ['mirror', 'dual', 'shadow', 'local-reads', 'cutover', 'final']) {
-      await migrate('phase', 'app/', phase, '-override', '-reason', 'a test has no day of evidence');
+      await migrate('phase', 'app/', phase, ...skipMostGates, '-reason', 'a test has no day of evidence');
     }
     await consul.kill();
     await put(gateway, 'app/key-0', 'decided here');

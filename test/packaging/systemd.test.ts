@@ -11,6 +11,7 @@ import { eventually, ReferenceFleet } from '../support/reference/fleet.ts';
 import type { Machine } from '../support/reference/machine.ts';
 import { describeAsRoot, describeWithTool } from '../support/tools.ts';
 import { SystemdHost } from '../site/systemd-host.ts';
+import { mostGates } from '../support/skips.ts';
 
 // The .deb is that of `npm run package`, but uncompressed and with better-sqlite3's own addon: compiling takes minutes.
 
@@ -84,8 +85,7 @@ async function migrateTo(phase: string): Promise<void> {
         kind,
         prefix: '',
         phase,
-        override: true,
-        skip: ['acl-verdicts'],
+        skip: [...mostGates, 'acl-verdicts'],
         reason: 'a test has no evidence',
       };
       const { result, message } = await fleet

@@ -39,6 +39,7 @@ import { noEvidence, WithoutGroups } from '../support/idle-ports.ts';
 import { unrestricted } from '../../compat/acl/access-control.ts';
 import { defaultsOf } from '../../compat/config/own-key.ts';
 import { migrationKeys } from '../../compat/config/own-keys.ts';
+import { mostGates } from '../support/skips.ts';
 
 /** One way between a gateway and the source, in ms. */
 const sourceMs = 2;
@@ -100,8 +101,7 @@ export class Migration {
       prefix,
       phase: 'cutover',
       dryRun: false,
-      skip: [],
-      override: true,
+      skip: [...mostGates],
       reason: 'a scenario',
       without: [...without],
     });

@@ -7,6 +7,7 @@ import type { Method } from '../../compat/wire/http.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { entryAt } from './lib/leaders.ts';
 import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+import { mostGates } from '../support/skips.ts';
 
 // Held locks cross every step. `npm run planted -- 'held locks'` removes each rule in turn, and one of these tests must fail.
 
@@ -64,7 +65,7 @@ function lockOf({ fleet, pass, owner }: Scene) {
         const walk = ['passthrough', 'mirror', 'dual', 'shadow', 'local-reads', 'cutover', 'final'];
         for (const phase of walk.slice(walk.indexOf(from) + 1)) {
           const isLast = each === prefix;
-          const order = { prefix: each, phase, override: true, skip: ['all-keys-copied'], reason: 'a test' };
+          const order = { prefix: each, phase, skip: [...mostGates, 'all-keys-copied'], reason: 'a test' };
           if (isLast)
             for (const gateway of fleet.up) if (without.includes(gateway.name)) cutOff(fleet, gateway);
           migration.process(owner)?.order('step', { ...order, without: isLast ? without : [] }, () => {});
@@ -133,7 +134,7 @@ test('after the restore of a backup from a cutover, the next cutover waits until
     (await backUpCutover(scene))();
     await pass(6000);
     const answers: unknown[] = [];
-    const order = { prefix, phase: 'cutover', override: true, skip: ['all-keys-copied'], reason: 'a test' };
+    const order = { prefix, phase: 'cutover', skip: [...mostGates, 'all-keys-copied'], reason: 'a test' };
     fleet.migration.process(owner)?.order('step', order, (_, body) => answers.push(body));
     await pass(4000);
     expect(JSON.stringify(answers)).toContain('as after the restore of a backup from a cutover');

@@ -10,6 +10,7 @@ import { readReplica } from './lib/clients.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
 import { defaultReplicationLimits } from '../../migration/replication/limits.ts';
+import { mostGates } from '../support/skips.ts';
 
 // Cutovers whose write pause is too short for a pass over Consul, with clients that bypass the gateways, and with crashes. A low
 // request budget and small leaves stand for the size.
@@ -56,7 +57,7 @@ function cutOver(
   subject: object,
   done: (report: StepReport) => void = () => {},
 ): void {
-  const order = { ...subject, phase: 'cutover', override: true, reason: 'test' };
+  const order = { ...subject, phase: 'cutover', skip: mostGates, reason: 'test' };
   fleet.migration.process(at)?.order('step', order, (_, body) => done(body as StepReport));
 }
 

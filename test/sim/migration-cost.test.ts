@@ -5,6 +5,7 @@ import { phases, type Phase } from '../../src/state/migration/phases.ts';
 import { CostMeter, type Cost } from './lib/cost-meter.ts';
 import { orderStep } from './lib/roam.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
+import { mostGates } from '../support/skips.ts';
 
 // What a client's request costs a group of three and its Consul, in counts. The client has an ordinary token, and sends 20 requests
 // a second to the servers in turn. A list of the 100 keys has 37 kB, and that of the service 5 kB.
@@ -118,9 +119,8 @@ function atSite(phase: Phase, script: (scene: Scene) => Promise<void>): Promise<
         kind,
         prefix: at,
         phase: to,
-        override: true,
         reason: 'a test',
-        skip: ['all-keys-copied'],
+        skip: [...mostGates, 'all-keys-copied'],
       };
       expect(await orderStep(fleet, pass, order)).toMatchObject({ result: 'done' });
     };

@@ -12,6 +12,7 @@ import type { Plan } from './lib/plan.ts';
 import { Rng } from './lib/rng.ts';
 import { loseEntries, play, prefix } from './lib/scene.ts';
 import { Site } from './lib/site.ts';
+import { mostGates } from '../support/skips.ts';
 
 // The report's figures are held against the clients' own ledger, with the default sampling. The last gateway is in another region.
 
@@ -34,7 +35,7 @@ class FarSite extends Site {
           kind: 'catalog',
           prefix: '',
           phase: 'cutover',
-          override: true,
+          skip: mostGates,
           reason: 'test',
         }),
       ).toMatchObject({ result: 'done' });

@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { Phase } from '../../src/state/migration/phases.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
+import { mostGates } from '../support/skips.ts';
 
 /** Below the pace at which replication lists a prefix that changes all the time. */
 const limit = 16;
@@ -30,7 +31,7 @@ test('in every phase, a gateway sends Consul no more requests of its own than mi
       peaks.set(phase, Math.max(peaks.get(phase) ?? 0, lastSecond.length));
     };
     const stepTo = async (phase: Phase): Promise<void> => {
-      const order = { prefix, phase, override: true, reason: 'a test', hold: '10s' };
+      const order = { prefix, phase, skip: mostGates, reason: 'a test', hold: '10s' };
       let isDone = false;
       migration.process(owner)?.order('step', order, () => (isDone = true));
       const dueMs = fleet.nowMs + 30_000;

@@ -8,6 +8,7 @@ import type { Row } from '../../src/state/store.ts';
 import { readReplica } from './lib/clients.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { play, prefix, type Scene } from './lib/scene.ts';
+import { mostGates } from '../support/skips.ts';
 
 // A rollback leaves unchanged rows under the term from before the cutover (migration/replication/earlier-copy.ts).
 
@@ -23,7 +24,7 @@ const copierOf = ({ fleet, owner }: Scene): SimGateway => fleet.group.leader ?? 
 async function cutOverAndBack(scene: Scene, subject: object): Promise<void> {
   for (const phase of ['cutover', 'local-reads']) {
     let report: unknown;
-    const order = { ...subject, phase, override: true, reason: 'test' };
+    const order = { ...subject, phase, skip: mostGates, reason: 'test' };
     scene.fleet.migration.process(copierOf(scene))?.order('step', order, (_, body) => (report = body));
     await scene.pass(8000);
     expect(report).toMatchObject({ result: 'done' });

@@ -3,10 +3,11 @@ import { gateNames } from '../../migration/gates/gates.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+import { mostGates } from '../support/skips.ts';
 
 // Steps that are refused, aborted or left unfinished. Each scene begins in `local-reads`.
 
-const overridden = { override: true, reason: 'a test' };
+const overridden = { skip: mostGates, reason: 'a test' };
 
 /** Orders a cutover at the owner, or what `order` says instead. Resolves to the status and the body of the response. */
 async function step(scene: Scene, order: object): Promise<StepReport & { readonly status: number }> {
@@ -37,7 +38,9 @@ test('a wrong command is refused with its reason, and changes nothing', () =>
     for (const [order, status, message] of [
       [{ expectStep: 99 }, 409, 'not at 99: check the status'],
       [{ without: [scene.other.name] }, 400, 'leaving a gateway out needs a reason'],
-      [{ override: true }, 400, 'skipping a gate needs a reason'],
+      [{ override: true, reason: 'a test' }, 400, 'name each gate that you skip with -skip'],
+      // As the UI of release 0.9 sends it.
+      [{ override: false }, 200, 'Nothing was changed'],
       [{ skip: ['mirror-lag'], reason: ' ' }, 400, 'skipping a gate needs a reason'],
       [{ skip: ['mirror-lags'], reason: 'a test' }, 400, 'there is no such gate'],
       [{ phase: 'local-reads' }, 409, 'is in phase local-reads already'],
@@ -97,7 +100,7 @@ test('a step names the gateway that has not applied it, and no cutover follows u
     expect(await step(scene, overridden)).toMatchObject({ result: 'done' });
   }));
 
-test('-override leaves no failed gateway out of a cutover, and another step names it', () =>
+test('skipping gates leaves no failed gateway out of a cutover, and another step names it', () =>
   play(async (scene) => {
     const { fleet, other, pass } = scene;
     other.crash('killed');

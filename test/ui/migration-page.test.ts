@@ -8,6 +8,7 @@ import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { startConsulHost } from '../support/consul-host.ts';
 import { startGateway, type GatewayProcess } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
+import { mostGates } from '../support/skips.ts';
 import { until } from '../support/until.ts';
 
 const base = '/v1/grapevine/migration';
@@ -176,6 +177,35 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     expect(await page.evaluate('document.activeElement.id')).toBe('new-prefix');
     await phaseOf('keyboard/').getByText('mirror').waitFor();
     await page.getByRole('log').getByText('keyboard/: mirror').waitFor();
+  });
+
+  test('skips only the gates that its box named, so a further gate that has turned red stops the step', async () => {
+    await mirror('skipping/');
+    for (const phase of ['dual', 'shadow', 'local-reads']) {
+      const step = { prefix: 'skipping/', phase, skip: mostGates, reason: 'a test' };
+      await until(async () => (await order('step', step)).result === 'done');
+    }
+    await card('skipping/')
+      .getByRole('button', { name: /cutover/ })
+      .click();
+    const dialog = page.locator('dialog[aria-busy=false]');
+    const box = dialog.getByRole('checkbox', { name: /^Skip / });
+    const named = async (): Promise<readonly string[]> =>
+      /Skip ([\w, -]+): every later report/.exec((await dialog.textContent()) ?? '')?.[1]?.split(', ') ?? [];
+    await box.check();
+    const accepted = await named();
+    expect(accepted).toEqual(expect.arrayContaining(['report-window', 'rollback-rehearsed']));
+    await page.locator('#step-reason').fill('a test');
+
+    await order('pause', { reason: 'a test' });
+    const sent = page.waitForRequest((each) => each.url().endsWith('/step'));
+    await button('Step to cutover').click();
+    expect((await sent).postDataJSON()).toMatchObject({ dryRun: false, skip: accepted });
+    await dialog.getByText('The step was not made.').waitFor();
+    expect((await named()).filter((name) => !accepted.includes(name))).toContain('copying-runs');
+    expect([await box.isChecked(), await button('Step to cutover').isDisabled()]).toEqual([false, true]);
+    expect(await phaseOf('skipping/').textContent()).toBe('local-reads');
+    await button('Cancel').click();
   });
 
   test('shows how much is copied, and its lag', async () => {

@@ -7,6 +7,7 @@ import { FleetClient, type FleetAnswer } from '../../support/fleet-client.ts';
 import { startGateway } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
+import { mostGates } from '../../support/skips.ts';
 
 jest.setTimeout(120_000);
 
@@ -234,7 +235,7 @@ describeRealConsul('during a migration', () => {
       ).map(({ status }) => status);
     expect(await statuses()).toEqual([403, 403, 403, 403, 403]);
     await client.json(`${base}migration/resume`, {});
-    const toDual = { prefix: '', phase: 'dual', override: true, reason: 'test' };
+    const toDual = { prefix: '', phase: 'dual', skip: mostGates, reason: 'test' };
     expect(await client.json(`${base}migration/step`, toDual)).toMatchObject({ result: 'done' });
     expect(await statuses()).toEqual([403, 403, 403, 403, 403]);
     expect((await anonymous.put('/v1/txn', txn)).text).toContain('Permission denied');

@@ -120,8 +120,8 @@ describe('the gates about Consul itself', () => {
   test.each<[Phase, Phase, readonly string[]]>([
     ['passthrough', 'mirror', fixed],
     ['dual', 'shadow', fixed],
-    ['shadow', 'local-reads', [...fixed, 'acl-verdicts skip']],
-    ['local-reads', 'cutover', [...fixed, 'acl-verdicts skip']],
+    ['shadow', 'local-reads', fixed],
+    ['local-reads', 'cutover', fixed],
     ['cutover', 'final', ['source-datacenter nothing']],
     ['cutover', 'local-reads', []],
     ['local-reads', 'shadow', []],

@@ -7,6 +7,7 @@ import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts'
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { NewerConsul } from '../../support/newer-consul.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const faults = ['broken', [500, 'No cluster leader'], [502, 'Bad Gateway']] as const;
 
@@ -24,7 +25,7 @@ describeRealConsul('gates, while Consul fails some requests', () => {
   async function toLocalReads(subject: object): Promise<void> {
     for (const phase of ['mirror', 'dual', 'shadow', 'local-reads']) {
       const isMade = async (): Promise<boolean> =>
-        (await step(phase, { ...subject, override: true, reason: 'a test is short' })).result === 'done';
+        (await step(phase, { ...subject, skip: mostGates, reason: 'a test is short' })).result === 'done';
       await fleet.until(phase, isMade);
     }
   }

@@ -3,20 +3,13 @@ import type { Gate } from '../../../migration/gates/gates.ts';
 import { blockedText, isSkipped, skipProblem } from '../../../migration/gates/skipped-gates.ts';
 
 const gate: Gate = { name: 'this', state: 'red', detail: '' };
-const requests = {
-  plain: { override: false, skip: [] },
-  override: { override: true, skip: [] },
-  skip: { override: false, skip: ['other', 'this'] },
-  skipOther: { override: false, skip: ['other'] },
-};
-
-test.each<[string, Partial<Gate>, readonly string[]]>([
-  ['an ordinary gate yields to -override and to -skip', {}, ['override', 'skip']],
-  ['a gate can yield to -skip alone', { passedBy: 'skip' }, ['skip']],
-  ['a gate can yield to nothing', { passedBy: 'nothing' }, []],
-])('%s', (_, more, expected) => {
-  const passing = Object.entries(requests).filter(([, request]) => isSkipped({ ...gate, ...more }, request));
-  expect(passing.map(([name]) => name)).toEqual(expected);
+test('a gate is skipped only by its name, and one that cannot be skipped never is', () => {
+  expect([[], ['other'], ['other', 'this']].map((skip) => isSkipped(gate, skip))).toEqual([
+    false,
+    false,
+    true,
+  ]);
+  expect(isSkipped({ ...gate, passedBy: 'nothing' }, ['this'])).toBe(false);
 });
 
 test('a name that no gate has is refused, with the names that there are', () => {
@@ -26,6 +19,6 @@ test('a name that no gate has is refused, with the names that there are', () => 
 });
 
 test('a blocked step says why the flag that was given did not pass a gate', () => {
-  expect(blockedText([{ ...gate, passedBy: 'skip' }], requests.override)).toMatch('only "-skip this"');
-  expect(blockedText([{ ...gate, passedBy: 'nothing' }], requests.skip)).toMatch('this cannot be skipped');
+  expect(blockedText([gate], [])).toBe('1 gate is not green: this');
+  expect(blockedText([{ ...gate, passedBy: 'nothing' }], ['this'])).toMatch('this cannot be skipped');
 });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { FleetProcess } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { skipMostGates } from '../../support/skips.ts';
 
 describeRealConsul('at a gateway in front of a Consul', () => {
   let consul: RealConsul;
@@ -72,7 +73,7 @@ describeRealConsul('at a gateway in front of a Consul', () => {
       );
     for (const phase of ['dual', 'shadow', 'local-reads', 'cutover']) {
       await fleet.until(`the step to ${phase}`, async () => {
-        const order = ['phase', '', phase, '-override', '-reason', 'a test is short'];
+        const order = ['phase', '', phase, ...skipMostGates, '-reason', 'a test is short'];
         const { code, stdout, stderr } = await gateway.cli('migrate', ...order);
         if (code !== 0 && !(stdout + stderr).includes(`is in phase ${phase}`))
           throw new Error(stdout + stderr);

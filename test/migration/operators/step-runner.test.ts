@@ -91,8 +91,6 @@ test('the rehearsal waits until Consul responds', async () => {
 test.each([
   ['passing', 'any words', true],
   ['lasting', 'no leader: try again', false],
-  ['untold', 'a step is being made', true],
-  ['untold', 'the ACLs are imported', false],
 ] as const)('a failure that is %s and says %j is tried again: %s', async (kind, words, isRetried) => {
   const failures = [new CommandFailure(words, 1, kind)];
   const respond = (path: string): unknown => {

@@ -4,6 +4,7 @@ import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
 const tokens = { default: master };
@@ -51,7 +52,7 @@ describeRealConsul('the last step of a move, which takes over the access control
   };
   const step = (kind: string, phase: string): Promise<void> =>
     fleet.until(`${kind} -> ${phase}`, async () => {
-      const body = JSON.stringify({ prefix: '', kind, phase, override: true, reason: 'a test is short' });
+      const body = JSON.stringify({ prefix: '', kind, phase, skip: mostGates, reason: 'a test is short' });
       const answer = await fleet.gateway('g1').put('/v1/grapevine/migration/step', body);
       const { result, message } = JSON.parse(answer.text) as { result: string; message?: string };
       if (result === 'done') return true;

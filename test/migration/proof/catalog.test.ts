@@ -8,10 +8,11 @@ import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts'
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { HostProgram, hostServices, LockHolder, startHostAgent, Watcher } from './catalog-clients.ts';
 import { RegistrationClients } from './registration-clients.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const testMsMax = 180_000;
 const base = '/v1/grapevine/migration';
-const short = { override: true, reason: 'a test is short' };
+const short = { skip: mostGates, reason: 'a test is short' };
 
 describeRealConsul('the catalog of a Consul that is moved', () => {
   let consul: RealConsul;

@@ -4,6 +4,7 @@ import type { FleetGateway } from '../../support/fleet-process.ts';
 import { walk } from './chaos.ts';
 import { LockClients } from './lock-clients.ts';
 import { Testbed } from './testbed.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const prefix = 'app/';
 /** Odd, so that cutovers and ways back take turns. */
@@ -52,7 +53,12 @@ export async function runCutovers(
 
 /** Rejects unless the prefix is in that phase afterwards. A cutover passes over its gates, since no evidence is gathered; a way back over none. */
 async function order(testbed: Testbed, phase: Goal): Promise<true> {
-  const body = JSON.stringify({ prefix, phase, override: phase === 'cutover', reason: 'a test is short' });
+  const body = JSON.stringify({
+    prefix,
+    phase,
+    skip: phase === 'cutover' ? mostGates : [],
+    reason: 'a test is short',
+  });
   const { status, text } = await (await testbed.coordinator()).put('/v1/grapevine/migration/step', body);
   if (text.includes(`is in phase ${phase}`)) return true;
   if (status !== 200) throw new Error(text);

@@ -7,6 +7,7 @@ import { startLightAgent } from '../../support/light-agent-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
 import { put, send } from '../two-hosts/site.ts';
+import { mostGates } from '../../support/skips.ts';
 
 describeRealConsul('DNS for a datacenter without gateways, at a gateway and at its light agent', () => {
   const started: AgentProcess[] = [];
@@ -25,7 +26,7 @@ describeRealConsul('DNS for a datacenter without gateways, at a gateway and at i
     until(async () => (await codesOf(name)).every((code) => code === 'NOERROR'));
   const step = async (phase: string): Promise<void> => {
     for (const kind of ['kv', 'catalog']) {
-      const order = { kind, prefix: '', phase, override: true, reason: 'a test is short' };
+      const order = { kind, prefix: '', phase, skip: mostGates, reason: 'a test is short' };
       await until(async () => {
         const { result } = (await put(`${gateway.url}/v1/grapevine/migration/step`, order)) as StepReport;
         return result === 'done' || result === 'waiting';

@@ -6,6 +6,7 @@ import type { Phase } from '../../../src/state/migration/phases.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const base = '/v1/grapevine/migration';
 const gateName = 'no-other-datacenters';
@@ -36,7 +37,7 @@ describeRealConsul('the migration of two federated datacenters', () => {
   const step = async (gateway: FleetGateway, phase: Phase, kinds = ['kv', 'catalog']): Promise<void> => {
     for (const kind of kinds) {
       await until(`${kind} -> ${phase}`, async () => {
-        const order = { kind, prefix: '', phase, override: true, reason: 'a test is short' };
+        const order = { kind, prefix: '', phase, skip: mostGates, reason: 'a test is short' };
         const { result, message } = await gateway.json<StepReport>(`${base}/step`, order);
         if (result === 'done' || result === 'waiting') return true;
         throw new Error(message);

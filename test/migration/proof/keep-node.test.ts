@@ -11,6 +11,7 @@ import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
 import { describeAsRoot } from '../../support/tools.ts';
+import { mostGates } from '../../support/skips.ts';
 
 describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACLs and a gossip key', () => {
   let consul: ReferenceFleet;
@@ -47,8 +48,7 @@ describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACL
           kind,
           prefix: '',
           phase,
-          override: true,
-          skip: ['acl-verdicts'],
+          skip: [...mostGates, 'acl-verdicts'],
           reason: 'a test has no evidence',
         };
         const { result, message } = await fleet

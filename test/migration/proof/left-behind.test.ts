@@ -8,14 +8,15 @@ import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts'
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { putByTxn } from '../support.ts';
 import type { StatusBody } from '../../../migration/status.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const base = '/v1/grapevine/migration';
 const limits = { kv_max_value_size: 2 * copiedValueBytesMax };
 const large = 'l'.repeat(700_000);
 const tooLarge = 'x'.repeat(copiedValueBytesMax + 1);
 const oddName = 'app/odd\uFFFDname';
-const override = { override: true, reason: 'a test is short' };
-const skip = { ...override, skip: ['all-keys-copied'] };
+const short = { skip: mostGates, reason: 'a test is short' };
+const skip = { ...short, skip: [...mostGates, 'all-keys-copied'] };
 
 describeRealConsul('what a migration leaves at Consul', () => {
   let consul: RealConsul;
@@ -76,9 +77,9 @@ describeRealConsul('what a migration leaves at Consul', () => {
     expect(await migrate('status')).toMatch(
       /TROUBLE: .*"app\/grown" \(its value is larger than 16 MiB\).*2 of 4 copied/s,
     );
-    expect(await ask('app/', 'local-reads', override)).toMatchObject({
+    expect(await ask('app/', 'local-reads', short)).toMatchObject({
       result: 'blocked',
-      message: expect.stringContaining('only "-skip all-keys-copied"'),
+      message: expect.stringContaining('not green: all-keys-copied'),
     });
 
     await walk('app/', ['local-reads', 'cutover'], skip);
@@ -127,7 +128,7 @@ describeRealConsul('what a migration leaves at Consul', () => {
     ['mirror', ['mirror']],
     ['cutover', ['dual', 'shadow', 'local-reads', 'cutover']],
   ] as const)('a rehearsal leaves no rule behind while all keys are in %s', async (_, phases) => {
-    await walk('', phases, override);
+    await walk('', phases, short);
     for (const round of [1, 2])
       expect([round, await migrate('rehearse')]).toEqual([round, expect.stringContaining('Went well')]);
     const { rules } = await gateway.json<StatusBody>(`${base}/status`);

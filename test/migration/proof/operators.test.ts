@@ -10,6 +10,7 @@ import { describeRealConsul } from '../../support/real-consul.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 import { openTcpGate, type TcpGate } from '../../support/tcp-gates.ts';
 import type { StatusBody } from '../../../migration/status.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const base = '/v1/grapevine/migration';
 const testMsMax = 120_000;
@@ -34,8 +35,8 @@ describeRealConsul('operators of a migration with three gateways', () => {
   };
   const step = (prefix: string, phase: Phase): Promise<void> =>
     fleet.until(`${prefix} -> ${phase}`, async () => {
-      const override = phase === 'cutover' ? { override: true, reason: 'a test is short' } : {};
-      const answer = await g2.put(`${base}/step`, JSON.stringify({ prefix, phase, ...override }));
+      const short = phase === 'cutover' ? { skip: mostGates, reason: 'a test is short' } : {};
+      const answer = await g2.put(`${base}/step`, JSON.stringify({ prefix, phase, ...short }));
       const { result, message } = JSON.parse(answer.text) as StepReport;
       if (result === 'done') return true;
       throw new Error(message);
@@ -270,7 +271,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
       const theirs = [0, 1, 2, 3, 4].map((n) => `cut/foreign/${n}`);
       await statusSays(/5 CONTESTED/);
       expect(await foreign.keys('cut/foreign/')).toHaveProperty('size', 5);
-      await migrate(g2, 'quarantine', ...theirs.map((key) => `-keep-here=${key}`));
+      await migrate(g2, 'contested', ...theirs.map((key) => `-keep-here=${key}`));
       for (const key of theirs) await foreign.untilKey(key, undefined);
       await statusSays(/other-cluster|another cluster/, false);
       await step('cut/', 'local-reads');

@@ -7,9 +7,10 @@ import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts'
 import { freeze } from '../../support/freeze.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const testMsMax = 180_000;
-const short = { override: true, reason: 'a test is short' };
+const short = { skip: mostGates, reason: 'a test is short' };
 
 interface Definition {
   readonly ID: string;

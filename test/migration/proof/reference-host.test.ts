@@ -7,6 +7,7 @@ import { killPlaceholders } from '../../support/placeholder.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { eventually, ReferenceFleet } from '../../support/reference/fleet.ts';
 import type { Machine } from '../../support/reference/machine.ts';
+import { mostGates } from '../../support/skips.ts';
 
 describeRealConsul('a kept host at a group of three gateways, with TLS and ACLs', () => {
   let consul: ReferenceFleet;
@@ -32,8 +33,7 @@ describeRealConsul('a kept host at a group of three gateways, with TLS and ACLs'
         kind,
         prefix: '',
         phase,
-        override: true,
-        skip: ['acl-verdicts'],
+        skip: [...mostGates, 'acl-verdicts'],
         reason: 'a test has no evidence',
       };
       await eventually(async () =>

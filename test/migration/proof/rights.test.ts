@@ -6,6 +6,7 @@ import { routeTable } from '../../../compat/routes/table.ts';
 import { contents, gist, policyTexts, reads, writes } from '../../compat/acl/rights-requests.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { mostGates } from '../../support/skips.ts';
 
 jest.setTimeout(600_000);
 
@@ -127,7 +128,7 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
 
   const stepTo = async (phase: Phase): Promise<void> => {
     for (const kind of ['catalog', 'kv']) {
-      const order = { prefix: '', kind, phase, override: true, reason: 'a test' };
+      const order = { prefix: '', kind, phase, skip: mostGates, reason: 'a test' };
       let last = '';
       await fleet.until(`${kind} is in ${phase}: ${last}`, async () => {
         const { text } = await ask(

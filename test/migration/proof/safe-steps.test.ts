@@ -15,6 +15,7 @@ import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts'
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
 import { shortQueries } from '../../support/patience.ts';
+import { mostGates } from '../../support/skips.ts';
 
 /** What the reads of a node show of it. */
 type NodeRead = { readonly Node: Indexed; readonly Services: { readonly ipp: Indexed } } & readonly Indexed[];
@@ -338,7 +339,7 @@ describeRealConsul('a command that says yes harms no client', () => {
     const before = await count();
     const rollback = await g1.put(
       `${base}/step`,
-      JSON.stringify({ prefix: '', phase: 'local-reads', override: true, reason: 'r' }),
+      JSON.stringify({ prefix: '', phase: 'local-reads', skip: mostGates, reason: 'r' }),
     );
     expect([rollback.status, rollback.text]).toEqual([409, expect.stringContaining('importing the ACLs')]);
     await follower.kill();

@@ -11,6 +11,7 @@ import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts'
 import { takePortBlock } from '../../support/port-block.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const secret = (n: number): string => `${String(n).repeat(8)}-aaaa-bbbb-cccc-222222222222`;
 const [root, agentToken, reader, appToken] = [secret(1), secret(2), secret(3), secret(4)];
@@ -86,8 +87,7 @@ describeRealConsul("the swap of Consul's agents for light agents", () => {
         kind: 'catalog',
         prefix: '',
         phase,
-        override: true,
-        skip: ['acl-verdicts'],
+        skip: [...mostGates, 'acl-verdicts'],
         reason: 'a test is short',
       };
       const { result, message } = await gateway.json<StepReport>('/v1/grapevine/migration/step', order);

@@ -8,6 +8,7 @@ import { openTcpGate, type TcpGate } from '../../support/tcp-gates.ts';
 import { WriteRecord } from './write-record.ts';
 import { KeyClients } from './key-clients.ts';
 import type { StatusBody } from '../../../migration/status.ts';
+import { skipMostGates } from '../../support/skips.ts';
 
 export interface TestbedOptions {
   readonly seed: string;
@@ -185,13 +186,13 @@ export class Testbed {
     });
     // Faults of these tests may last long enough to be in the report. What clients were told is their judge.
     const faulty = ['persistent', 'access', 'sessions'].flatMap((gate) => ['-skip', `report-${gate}`]);
-    const skipped = phase === 'cutover' ? ['-override'] : phase === 'local-reads' ? faulty : [];
-    const override = skipped.length === 0 ? [] : [...skipped, '-reason', 'a test is short'];
+    const skipped = phase === 'cutover' ? skipMostGates : phase === 'local-reads' ? faulty : [];
+    const flags = skipped.length === 0 ? [] : [...skipped, '-reason', 'a test is short'];
     let last = '';
     await this.until(
       `${prefix} -> ${phase}`,
       async () => {
-        const { code, text } = await this.migrate('phase', prefix, phase, ...override);
+        const { code, text } = await this.migrate('phase', prefix, phase, ...flags);
         last = text;
         if (code === 0 || text.includes(`is in phase ${phase}`)) return true;
         // A fault in `shadow` counts against this gate for ten minutes. The fault is over, so an operator begins a new window.

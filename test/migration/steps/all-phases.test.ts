@@ -4,6 +4,7 @@ import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const testMsMax = 120_000;
 const base = '/v1/grapevine/migration';
@@ -216,7 +217,7 @@ describeRealConsul('a prefix of a live Consul', () => {
       await walkTo('local-reads');
       const again = writers.count;
       await until('writes go on', () => Promise.resolve(writers.count > again + 50));
-      await walkTo('cutover', { override: true, reason: 'once more' });
+      await walkTo('cutover', { skip: mostGates, reason: 'once more' });
       await walkTo('local-reads');
       await walkTo('shadow');
       await walkTo('dual');
@@ -253,7 +254,7 @@ describeRealConsul('a prefix of a live Consul', () => {
       });
       writers = new Writers([fleet.gateway('g2')], prefix);
       // The writers wait until the pause ends by itself.
-      const order = { prefix, phase: 'cutover', override: true, reason: 'test', hold: '2s' };
+      const order = { prefix, phase: 'cutover', skip: mostGates, reason: 'test', hold: '2s' };
       const ordered = g1.put(`${base}/step`, JSON.stringify(order)).catch(() => undefined);
       await new Promise((resolve) => setTimeout(resolve, 40));
       await g1.kill();
@@ -280,7 +281,7 @@ describeRealConsul('a prefix of a live Consul', () => {
     async () => {
       writers = new Writers(fleet.gateways, 'app/final/');
       for (const phase of ['mirror', 'dual', 'shadow', 'local-reads']) await walkTo(phase);
-      await walkTo('cutover', { override: true, reason: 'test' });
+      await walkTo('cutover', { skip: mostGates, reason: 'test' });
       await walkTo('final');
       const counted = writers.count;
       await until('writes go on', () => Promise.resolve(writers.count > counted + 50));

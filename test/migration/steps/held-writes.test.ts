@@ -3,6 +3,7 @@ import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const testMsMax = 240_000;
 const keys = 12_000;
@@ -18,7 +19,7 @@ describeRealConsul('a prefix of 12,000 keys, with clients at three gateways that
   let clients: readonly Promise<void>[] = [];
 
   const step = async (phase: string): Promise<StepReport> => {
-    const order = { prefix: 'app/', phase, override: phase === 'cutover', reason: 'a test' };
+    const order = { prefix: 'app/', phase, skip: phase === 'cutover' ? mostGates : [], reason: 'a test' };
     for (;;) {
       const answer = await fleet.gateway('g1').put(`${base}/step`, JSON.stringify(order));
       const report = JSON.parse(answer.text) as StepReport;

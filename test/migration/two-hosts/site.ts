@@ -13,6 +13,7 @@ import { killPlaceholders } from '../../support/placeholder.ts';
 import { startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
 import { scriptWatch } from './script-watch.ts';
+import { mostGates } from '../../support/skips.ts';
 
 export const tokens = {
   root: '00000000-0000-4000-8000-00000000000a',
@@ -196,8 +197,7 @@ export class Site {
         kind,
         prefix: '',
         phase,
-        override: true,
-        skip: ['acl-verdicts'],
+        skip: [...mostGates, 'acl-verdicts'],
         reason: 'a test has no evidence',
       };
       let report = { result: '' };

@@ -8,6 +8,7 @@ import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import { openGates } from './gates.ts';
 import type { Rng } from './rng.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const thinkMs = 300;
 /** After this time without a response, a client goes on. */
@@ -59,7 +60,7 @@ export class CatalogMigration {
       if (status !== 200) return end('refused', body);
       const open = openGates(body as StepReport);
       if (open.length > 0) return end('blocked', open);
-      return process.order('step', { ...order, override: true }, (code, answer) => {
+      return process.order('step', { ...order, skip: mostGates }, (code, answer) => {
         if (code !== 200) return end('refused', answer);
         const { result, message } = answer as StepReport;
         const made = from === 'cutover' ? 'rollback' : `${phase}`;

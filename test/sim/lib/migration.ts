@@ -16,6 +16,7 @@ import { SourceLinks } from './source-links.ts';
 import { VirtualTime, type Life } from './virtual-time.ts';
 import { openGates } from './gates.ts';
 import { CatalogMigration } from './catalog-migration.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const stepEveryMs = 150;
 const pastEveryMs = 500;
@@ -313,7 +314,7 @@ export class Migration {
       if (status !== 200) return end('refused', body);
       const open = openGates(body as StepReport);
       if (open.length > 0) return end('blocked', open);
-      return process.order('step', { ...order, override: true }, (code, answer) => {
+      return process.order('step', { ...order, skip: mostGates }, (code, answer) => {
         if (code !== 200) return end('refused', answer);
         const { result, message } = answer as StepReport;
         // A way back needs all zones of the prefix at one gateway.

@@ -7,6 +7,7 @@ import { runSeed, type RunOptions, type RunResult } from './run-seed.ts';
 import { openGates } from './gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import { externalNodes } from '../../../src/state/zones/zones.ts';
+import { mostGates } from '../../support/skips.ts';
 
 const prefix = 'lent-0/';
 const upToCutover: readonly Phase[] = ['mirror', 'dual', 'shadow', 'local-reads', 'cutover'];
@@ -73,7 +74,7 @@ export function roam(seed: string, options: RunOptions = {}): Promise<RunResult>
           if (tries === 60) throw new Error(`no step of ${kind} to ${phase}: ${JSON.stringify(last)}`);
           last = await orderStep(fleet, pass, { ...order, dryRun: true });
           if (isOpen(last) && !present().includes(phase))
-            last = await orderStep(fleet, pass, { ...order, override: true, skip: ['all-keys-copied'] });
+            last = await orderStep(fleet, pass, { ...order, skip: [...mostGates, 'all-keys-copied'] });
           await pass(300);
         }
         if (isBack) for (const client of clients) client.steppedBackMs = fleet.nowMs;

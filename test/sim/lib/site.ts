@@ -9,6 +9,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import type { SimGateway } from './gateway.ts';
 import { Rng } from './rng.ts';
 import { play, prefix, type Scene } from './scene.ts';
+import { mostGates } from '../../support/skips.ts';
 
 /** The operator and the clients of a scene. */
 export class Site {
@@ -47,7 +48,7 @@ export class Site {
   }
 
   async step(phase: string): Promise<void> {
-    const made = await this.order<StepReport>('step', { prefix, phase, override: true, reason: 'test' });
+    const made = await this.order<StepReport>('step', { prefix, phase, skip: mostGates, reason: 'test' });
     expect(made).toMatchObject({ result: 'done' });
   }
 

@@ -8,6 +8,7 @@ import { Rng } from './rng.ts';
 import { isOpen, orderStep } from './roam.ts';
 import { runSeed, type RunOptions, type RunResult } from './run-seed.ts';
 import type { HttpAnswer } from './sim-http.ts';
+import { mostGates } from '../../support/skips.ts';
 
 // Clients behind a round-robin balancer watch keys and lists of a group of three. The migration is finished meanwhile, and then
 // servers restart, lose their disks and have wrong clocks.
@@ -196,7 +197,7 @@ export function watchIndexes(seed: string, options: RunOptions = {}): Promise<Ru
         for (let tries = 0; present().some((each) => each !== phase); tries++) {
           if (tries === 60) throw new Error(`no step of ${kind} to ${phase}`);
           if (isOpen(await orderStep(fleet, pass, { ...order, dryRun: true })) && !present().includes(phase))
-            await orderStep(fleet, pass, { ...order, override: true, skip: ['all-keys-copied'] });
+            await orderStep(fleet, pass, { ...order, skip: [...mostGates, 'all-keys-copied'] });
           await pass(300);
         }
       };

@@ -12,7 +12,7 @@ export interface Gate {
   readonly warns: boolean;
   /** It only needs time, or `migrate run` satisfies it by itself. */
   readonly isWaiting: boolean;
-  /** `skip`: a request has to name the gate to skip it. `nothing`: it cannot be skipped. */
+  /**  `nothing`: it cannot be skipped. */
   readonly passedBy: string | null;
   /** The `-evidence` by which it was judged. */
   readonly evidence: string | null;

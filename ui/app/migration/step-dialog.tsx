@@ -33,16 +33,16 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
   const [report, setReport] = useState<Report>();
   const [problem, setProblem] = useState<string>();
   const [reason, setReason] = useState('');
-  const [override, setOverride] = useState(false);
+  /** The gates that the box named when the operator ticked it. A gate that turns red later is not among them. */
+  const [accepted, setAccepted] = useState<readonly string[]>([]);
   const [without, setWithout] = useState<readonly string[]>([]);
 
   const stopping = stoppingOf(report?.gates ?? []);
-  const others = stopping.filter((gate) => gate.passedBy !== 'nothing');
+  const skippable = stopping.filter(({ passedBy }) => passedBy !== 'nothing').map(({ name }) => name);
+  const isAccepted = skippable.every((name) => accepted.includes(name));
 
   const send = async (dryRun: boolean): Promise<void> => {
     setState(dryRun ? 'looking' : 'making');
-    // Gateways of earlier releases refuse `skip`, and have no gate that needs it.
-    const skip = others.filter(({ passedBy }) => passedBy === 'skip').map(({ name }) => name);
     const answer = await order('step', {
       kind: target.kind,
       prefix: target.prefix,
@@ -51,8 +51,7 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
       reason: reason.trim(),
       // Refused where another operator has made a step meanwhile.
       expectStep: target.step,
-      override: !dryRun && override,
-      ...(!dryRun && override && skip.length > 0 && { skip }),
+      skip: dryRun ? [] : skippable,
       without,
       evidence,
     });
@@ -70,7 +69,7 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
     report !== undefined &&
     reason.trim() !== '' &&
     stopping.every(({ passedBy }) => passedBy !== 'nothing') &&
-    (others.length === 0 || override);
+    isAccepted;
   const isMade = state === 'made';
   return (
     <Dialog
@@ -106,14 +105,14 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
         <Field id="step-reason" label="Reason, kept with the rule" value={reason} onChange={setReason} />
       )}
       {report !== undefined && <Outcome report={report} />}
-      {!isMade && others.length > 0 && (
+      {!isMade && skippable.length > 0 && (
         <label class="check">
           <input
             type="checkbox"
-            checked={override}
-            onChange={(event) => setOverride(event.currentTarget.checked)}
+            checked={isAccepted}
+            onChange={(event) => setAccepted(event.currentTarget.checked ? skippable : [])}
           />{' '}
-          Skip {others.map(({ name }) => visible(name)).join(', ')}: every later report says so
+          Skip {skippable.map((name) => visible(name)).join(', ')}: every later report says so
         </label>
       )}
       {!isMade && stopping.some(({ name }) => name === 'gateways-act-on-this-step') && (

@@ -21,6 +21,7 @@ import { until } from '../../../support/until.ts';
 import { simulatedCases } from './in-simulator.ts';
 import { runCommand } from '../../../support/agent-process.ts';
 import { gatewayCommand } from '../../../support/gateway-process.ts';
+import { mostGates } from '../../../support/skips.ts';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
 const acl = { enabled: true, default_policy: 'deny' };
@@ -62,7 +63,7 @@ describeRealConsul('once the cause is gone, the remedy turns the gate green', ()
     for (const phase of phases)
       for (const kind of ['kv', 'catalog'])
         await until(
-          async () => (await step({ kind, phase, override: true, reason: 'test' })).result === 'done',
+          async () => (await step({ kind, phase, skip: mostGates, reason: 'test' })).result === 'done',
         );
   };
   const gate = async (name: string, order: object = {}): Promise<Gate> =>

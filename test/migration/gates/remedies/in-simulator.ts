@@ -3,6 +3,7 @@ import type { GateLimits } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { cutOff, loseEntries, prefix } from '../../../sim/lib/scene.ts';
 import type { Site } from '../../../sim/lib/site.ts';
+import { mostGates } from '../../../support/skips.ts';
 
 /** A group of three has a prefix in `local-reads`. `cause` closes the gates. `remedy` ends the cause, and does what their rows say. */
 export interface SimulatedCase {
@@ -86,7 +87,7 @@ export const simulatedCases: readonly SimulatedCase[] = [
     cause: async (site) => {
       await site.step('shadow');
       loseEntries(site.scene.fleet, must(site.scene.fleet.gateways[1]), 60_000);
-      await site.order('step', { prefix, phase: 'local-reads', override: true, reason: 'test' });
+      await site.order('step', { prefix, phase: 'local-reads', skip: mostGates, reason: 'test' });
     },
     remedy: heal(90_000),
   },
