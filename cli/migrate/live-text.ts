@@ -254,6 +254,7 @@ const remarkTexts: Readonly<Record<string, string>> = {
   'free-lock': 'locks that nobody holds now',
   'semaphore-with-holders': 'semaphores with holders (move all their contenders to the gateways first)',
   'free-semaphore': 'semaphores that nobody holds now',
+  'name-too-long': 'keys whose name is too long (they cannot be copied)',
   'value-too-large': 'keys whose value is too large (they cannot be copied)',
 } satisfies Record<KvRemark, string>;
 

@@ -35,6 +35,7 @@ import { PublishingRights, type PublishingOptions } from './publishing-rights.ts
 import type { AgentOutcome, LocalPort } from './agent-port.ts';
 import { checkDeletes, checkPuts, serviceDeletes, servicePuts } from './agent-registers.ts';
 import type { CheckRegistration, ServiceRegistration } from './registration.ts';
+import { limitProblem } from './registration-limits.ts';
 import { missingService, reservedId, unknownCheck, unknownService } from './error-texts.ts';
 
 export interface LocalAgentOptions extends PublishingOptions {
@@ -221,6 +222,11 @@ export class LocalAgent implements LocalPort {
     const reserved = checks.find(({ checkId }) => isReservedCheck(checkId));
     if (reserved !== undefined) return refuse(400, reservedId('check', reserved.checkId));
     const dropped = this.#held.replacedChecks(service.id, checks, replaceChecks);
+    const kept = this.#held.checksOf(service.id).flatMap(([id]) => (dropped.includes(id) ? [] : id));
+    const tooLarge = this.#overLimit(service, [
+      ...new Set([...kept, ...checks.map(({ checkId }) => checkId)]),
+    ]);
+    if (tooLarge !== undefined) return tooLarge;
     for (const id of dropped) this.#held.checks.delete(id);
     this.#stopChecks(dropped);
     const value: ServiceValue = { ...service, node: this.#node.node };
@@ -260,7 +266,7 @@ export class LocalAgent implements LocalPort {
     if (check.serviceId !== '' && !this.#held.services.has(check.serviceId)) {
       return refuse(404, missingService(check.serviceId));
     }
-    return this.#addCheck(this.#holdCheck(check, token));
+    return this.#overLimit(undefined, [check.checkId]) ?? this.#addCheck(this.#holdCheck(check, token));
   }
 
   deregisterCheck(id: string): Promise<AgentOutcome> {
@@ -295,6 +301,8 @@ export class LocalAgent implements LocalPort {
       return refuse(404, unknownService(serviceId));
     }
     if (this.#held.checks.has(maintenanceId(serviceId))) return Promise.resolve(done);
+    const tooLong = this.#overLimit(undefined, [maintenanceId(serviceId)]);
+    if (tooLong !== undefined) return tooLong;
     const check = maintenanceCheck(serviceId, reason);
     this.#held.checks.set(check.definition.checkId, check);
     this.#options.log.info(
@@ -460,6 +468,14 @@ export class LocalAgent implements LocalPort {
     return this.#propose([], [], [registerCommand(this.#node, undefined, [value])]);
   }
 
+  #overLimit(
+    service: ServiceRegistration['service'] | undefined,
+    checkIds: readonly string[],
+  ): Promise<AgentOutcome> | undefined {
+    const problem = limitProblem(this.#options.view, this.#node.node, service, checkIds);
+    return problem === undefined ? undefined : refuse(413, problem);
+  }
+
   #reap(due: readonly ServiceToDeregister[]): void {
     for (const { serviceId, checkId, criticalMs } of due) {
       this.#options.log.info(
@@ -512,7 +528,7 @@ export class LocalAgent implements LocalPort {
   }
 }
 
-function refuse(status: 400 | 404 | 500, message: string): Promise<AgentOutcome> {
+function refuse(status: 400 | 404 | 413 | 500, message: string): Promise<AgentOutcome> {
   return Promise.resolve({ kind: 'refused', status, message });
 }
 

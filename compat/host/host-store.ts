@@ -141,7 +141,7 @@ export class HostStore {
         () => {},
       );
       return scope.attempt(() => {
-        const value = applyLocal(scope, command);
+        const value = scope.withinLimits(() => applyLocal(scope, command));
         return { keep: value.kind === 'local', value };
       });
     });

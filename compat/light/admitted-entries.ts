@@ -1,8 +1,10 @@
 import { bytesEqual } from '../../src/kernel/codec.ts';
 import type { HostEntries } from '../../src/state/catalog/attached-nodes.ts';
 import { checkValue, getCheck, getService, serviceValue } from '../../src/state/catalog/catalog.ts';
+import { catalogKey } from '../../src/state/catalog/key.ts';
 import type { Row, RowView } from '../../src/state/store.ts';
-import { encodeValue } from '../../src/state/values.ts';
+import { encodeValue, type CheckValue, type ServiceValue } from '../../src/state/values.ts';
+import { nameCharsMax } from '../../src/state/write-limits.ts';
 import type { Resolution } from '../acl/access-control.ts';
 import { callerOf, deniedText, servicesOf, type Written } from '../acl/rights.ts';
 import type { Blocked, HostState, WithToken } from './protocol.ts';
@@ -39,7 +41,7 @@ export async function admittedEntries(
   const { node } = state.node;
   const blocked: Blocked[] = [];
   let isPending = false;
-  const admit = async <T extends object>(
+  const admit = async <T extends ServiceValue | CheckValue>(
     { value, token }: WithToken<T>,
     entry: Omit<Blocked, 'why'>,
     written: readonly Written[],
@@ -47,6 +49,11 @@ export async function admittedEntries(
     decode: (row: Row) => T,
   ): Promise<readonly T[]> => {
     if (held?.value && bytesEqual(held.value, encodeValue(value))) return [value];
+    const name = 'service' in value ? value.service : '';
+    if (held === undefined && Math.max(catalogKey(node, entry.id).length, name.length) > nameCharsMax) {
+      blocked.push({ ...entry, why: `its name has more than ${nameCharsMax} characters` });
+      return [];
+    }
     const resolution = await resolve(token);
     const why = writeProblem(resolution, written);
     if (why === undefined) return [value];

@@ -33,6 +33,7 @@ export const noticeTexts: Readonly<Record<NoticeCode, string>> = {
   'semaphore-with-holders': 'semaphores with holders: their sessions exist only at Consul',
   'free-lock': 'lock keys that nobody holds',
   'free-semaphore': 'semaphore keys without holders',
+  'name-too-long': 'keys whose name has more than 65,000 characters',
   'value-too-large': 'values above 5 MiB',
   'not-utf8': 'keys that are not UTF-8: the API does not give their true names',
   'non-printable': 'keys with non-printable characters: no URL can name them, only /v1/txn',

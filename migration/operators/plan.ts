@@ -21,7 +21,7 @@ import { unkeptLines } from './unkept-entries.ts';
 import { queryRemark } from '../consul/rules/query-remarks.ts';
 import { LeafSizer, namesOfReader, planLeaves } from '../consul/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../consul/rules/leaves.ts';
-import { copiedValueBytesMax } from '../consul/rules/uncopied-keys.ts';
+import { copiedValueBytesMax, shownName } from '../consul/rules/uncopied-keys.ts';
 import type { UsageSummary } from '../report/usage/usage-model.ts';
 import { plural } from '../../compat/text/format.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
@@ -168,13 +168,13 @@ export async function planMigration(
     if (entry.session !== '') locks.push({ key: entry.key, session: entry.session });
     const oddities = new Set<string>(keyOddities(entry.key));
     for (const remark of screenKv(entry, copiedValueBytesMax).remarks)
-      if (!oddities.has(remark)) note(remark, entry.key);
+      if (!oddities.has(remark)) note(remark, shownName(entry.key));
   };
   const countName = (name: string): void => {
     nameBytes += name.length + 3;
     const first = name.slice(0, name.indexOf('/') + 1);
     byPrefix.set(first, (byPrefix.get(first) ?? 0) + 1);
-    for (const oddity of keyOddities(name)) note(oddity, name);
+    for (const oddity of keyOddities(name)) note(oddity, shownName(name));
   };
   const readRegion = async ({ prefix, tree, names }: PlannedLeaf): Promise<void> => {
     const answer = tree ? await reader.list(prefix) : undefined;

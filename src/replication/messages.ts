@@ -1,7 +1,8 @@
 import { originForm, registersPerEntryMax, type OriginId } from '../crdt/log-entry.ts';
 import type { SeqRange } from '../crdt/seq-ranges.ts';
-import { keyCharsMax, record, valueBytesMax } from '../wire/record.ts';
+import { record, valueBytesMax } from '../wire/record.ts';
 import {
+  anyText,
   bytes,
   extended,
   flag,
@@ -10,7 +11,6 @@ import {
   nullable,
   optional,
   struct,
-  text,
   uint,
   union,
   type Schema,
@@ -189,19 +189,19 @@ const body: Schema<EntryBody> = {
   },
 };
 const originName = struct<OriginName>({ origin: originId, nodeId });
-const cursor = struct<Cursor>({ kind: uint16, key: text(keyCharsMax) });
+const cursor = struct<Cursor>({ kind: uint16, key: anyText });
 
 const stateRow = struct<StateRow>({
   at: uint(2 * rowsMax),
   seq,
   kind: uint16,
-  key: text(keyCharsMax),
+  key: anyText,
   term: uint(),
   timeline: uint(),
   stamp: uint(),
   value: nullable(bytes(valueBytesMax)),
   born: uint(),
-  ix: nullable(text(keyCharsMax)),
+  ix: nullable(anyText),
   beside: optional(uint(registersPerEntryMax), 0),
 });
 
@@ -389,7 +389,7 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
         rows: list(
           struct<AuditRow>({
             kind: uint16,
-            key: text(keyCharsMax),
+            key: anyText,
             at: uint(2 * auditOriginsMax),
             seq,
             term: uint(),

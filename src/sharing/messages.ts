@@ -2,6 +2,7 @@ import { feedSchema } from '../node/requests/sharing-schema.ts';
 import { sharedMax } from '../state/sharing/commands.ts';
 import type { Feed, HomeFacts } from '../state/sharing/settings.ts';
 import {
+  anyText,
   bytes,
   finite,
   flag,
@@ -85,7 +86,7 @@ export const fetchBytesMax = 1024 * 1024;
 export const watchMsMax = 1000;
 
 const id = text(128);
-const key = text(64 * 1024);
+const key = anyText;
 const bucket = uint(bucketsMax);
 const keysMax = 1_000_000;
 

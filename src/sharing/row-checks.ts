@@ -10,6 +10,7 @@ import { covers, type Feed, type HomeFacts } from '../state/sharing/settings.ts'
 import type { ReadView } from '../state/store.ts';
 import { recordProblem } from '../state/validate-record.ts';
 import { decodeKv, decodeValue, encodeValue } from '../state/values.ts';
+import { nameCharsMax } from '../state/write-limits.ts';
 import { isPlainMessagePack } from '../wire/plain-messagepack.ts';
 import type { FeedRow } from './messages.ts';
 
@@ -29,6 +30,7 @@ export function rowProblem(
   { feed, facts, valueBytesMax }: RowLimits & { readonly feed: Feed; readonly facts: HomeFacts },
   row: FeedRow,
 ): string | undefined {
+  if (row.key.length > nameCharsMax) return `its name has more than ${nameCharsMax} characters`;
   if (!isPlainMessagePack(row.value)) return 'it is not MessagePack';
   try {
     if (feed.of === 'keys') return keyProblem(feed.prefix, row, valueBytesMax);

@@ -1,9 +1,8 @@
 import type { Attribution, Author, ReplicatedRecord } from '../crdt/log-entry.ts';
-import { bytes, extended, nullable, struct, text, uint, type Schema } from './schema.ts';
+import { anyText, bytes, extended, nullable, struct, text, uint, type Schema } from './schema.ts';
 
 /** Consul's largest value is 512 KiB by default, and can be configured to more. */
 export const valueBytesMax = 64 * 1024 * 1024;
-export const keyCharsMax = 64 * 1024;
 
 export const authorCharsMax = 128;
 
@@ -16,13 +15,13 @@ export const author = extended<Author>(
 export const record: Schema<ReplicatedRecord> = extended<ReplicatedRecord>(
   {
     kind: uint(0xffff),
-    key: text(keyCharsMax),
+    key: anyText,
     term: uint(),
     timeline: uint(),
     stamp: uint(),
     value: nullable(bytes(valueBytesMax)),
     born: uint(),
-    ix: nullable(text(keyCharsMax)),
+    ix: nullable(anyText),
   },
   { attribution: struct<Attribution>({ author, replaces: uint() }) },
 );

@@ -67,6 +67,12 @@ export function text<T extends string = string>(charsMax: number): Schema<T> {
   };
 }
 
+/**
+ * A text that only the size of its message bounds. Whatever names a register has this schema: a receiver that refused a stored name
+ * would stop at that entry of the sender's log for ever. The owner limits new names, in src/state/write-limits.ts.
+ */
+export const anyText: Schema<string> = text(Infinity);
+
 /** Part of ES2024; Node has it since version 20. */
 interface WellFormable {
   toWellFormed(): string;

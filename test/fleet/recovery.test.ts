@@ -116,16 +116,25 @@ describe('in the reference fleet', () => {
   });
 
   test('status names the parts of an interrupted restore until it is repeated', async () => {
-    // A lone gateway stores a key that is too long for a group, so the part of `us` fails.
     const lone = await startGateway();
-    const body = JSON.stringify([{ KV: { Verb: 'set', Key: 'us/'.padEnd(70_000, 'k') } }]);
-    await fetch(`${lone.url}/v1/txn`, { method: 'PUT', body });
+    for (let from = 0; from < 30_000; from += 60) {
+      const ops = Array.from({ length: 60 }, (_, n) => ({ KV: { Verb: 'set', Key: `us/${from + n}` } }));
+      await (await fetch(`${lone.url}/v1/txn`, { method: 'PUT', body: JSON.stringify(ops) })).arrayBuffer();
+    }
     const archive = Buffer.from(await (await fetch(`${lone.url}/v1/snapshot`)).arrayBuffer());
     await lone.stop();
     const left = 'has not finished the keys of group us, the ACLs of group eu';
     const isNamed = async (): Promise<boolean> =>
       (await at('us-2').get('/v1/grapevine/status')).text.includes(left);
-    expect((await at('us-1').ask('PUT', '/v1/snapshot', archive)).text).toContain(left);
+    const leader = await fleet.leader(fleet.machine('us-1'));
+    const restoring = at('eu-1').ask('PUT', '/v1/snapshot', archive);
+    // The leader of `us` dies while it restores its keys.
+    const first = async (): Promise<string | undefined> =>
+      (await at('eu-1').json<{ RestoreLeft: string[] }>('/v1/grapevine/status')).RestoreLeft[0];
+    await eventually(async () => (await first()) === 'the keys of group us');
+    await leader.kill();
+    expect((await restoring).text).toContain(left);
+    await leader.restart();
     await eventually(isNamed);
     await followManual(fleet, 'snapshot restore', 'us-2');
     expect(await isNamed()).toBe(false);

@@ -134,7 +134,7 @@ test('a restore goes in parts at the leader, and says that it must be repeated a
   expect([before < keys, countAt(fleet.leader), isHalfRestored()]).toEqual([true, keys, false]);
 });
 
-test('a restore with a key that no standby could take is refused, and the group goes on', async () => {
+test('a restore keeps a key whose name is longer than a client may choose', async () => {
   const { quiet, leader } = await GroupFleet.start(3);
   await quiet.do(leader, put('k', 'v'));
   const archive = leader.store.restoredTo(leader.store.mark);
@@ -145,6 +145,9 @@ test('a restore with a key that no standby could take is refused, and the group 
     ownNode: leader.name,
     archiveNode: leader.name,
   });
-  expect(outcome).toMatchObject({ status: 400, message: expect.stringContaining('half-way') });
+  expect(outcome).toMatchObject({ kind: 'restored', written: 1 });
+  await quiet.until(() =>
+    quiet.fleet.up.every(({ store }) => store.get(Kind.kv, 'k'.repeat(70_000)) !== undefined),
+  );
   expect(await quiet.do(leader, put('k', 'later'))).toMatchObject({ applied: true });
 });

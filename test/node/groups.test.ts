@@ -4,7 +4,6 @@ import { isFreshIndex } from '../../src/kernel/stamp.ts';
 import type { Command } from '../../src/state/command.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import type { TxnOp } from '../../src/state/kv/txn.ts';
-import { keyCharsMax } from '../../src/wire/record.ts';
 import { GroupFleet, groupId, textAt } from './group-fleet.ts';
 import { kvOp, put } from './machine.ts';
 
@@ -199,13 +198,6 @@ describe('a group', () => {
     const cutUs = other.now.wallUs;
     await quiet.pass(20_000);
     expect(stableStamp()).toBeLessThanOrEqual(cutUs);
-  });
-
-  it('refuses a key that its standbys could not take, and goes on', async () => {
-    const { quiet, leader } = await GroupFleet.start(3);
-    const ops = [kvOp('set', 'k'.repeat(keyCharsMax + 1))];
-    expect(await quiet.do(leader, { kind: 'txn', ops })).toMatchObject({ kind: 'refused', status: 413 });
-    expect(await quiet.do(leader, put('k', '1'))).toEqual(applied);
   });
 
   it('confirms a read of the catalog that had asked a server before that was found dead', async () => {

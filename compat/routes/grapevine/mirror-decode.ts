@@ -10,6 +10,7 @@ import {
   type NodeValue,
   type ServiceValue,
 } from '../../../src/state/values.ts';
+import { hasTooLongName, nameCharsMax } from '../../../src/state/write-limits.ts';
 import { decodeCheck, decodeNode, decodeService } from '../../wire/catalog-decode.ts';
 import { decodeGoBase64 } from '../../wire/go-base64.ts';
 import { GoFields, isJsonObject, type JsonObject, type JsonValue } from '../../wire/go-json.ts';
@@ -39,6 +40,16 @@ export interface RecordContext {
 
 /** Decodes a record of a batch. The error says why it is refused. */
 export function decodeRecord(
+  kind: MirrorKindName,
+  fields: GoFields,
+  context: RecordContext,
+): Result<MirrorRecord, string> {
+  const record = decodeFields(kind, fields, context);
+  const isTooLong = record.ok && record.value.value !== null && hasTooLongName(record.value);
+  return isTooLong ? err(`its name has more than ${nameCharsMax} characters`) : record;
+}
+
+function decodeFields(
   kind: MirrorKindName,
   fields: GoFields,
   context: RecordContext,

@@ -14,6 +14,7 @@ import { stringOf } from '../../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../consul/rules/canonical.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
+import { shownName } from '../../consul/rules/uncopied-keys.ts';
 import type { CatalogItem } from '../reader/replication-reader.ts';
 import type { Listed, Stored } from '../rules/stored.ts';
 
@@ -108,7 +109,9 @@ export function recordOf({
   const Key = kind === 'node' ? node : `${node}/${id}`;
   const fields = { Key, Stamp: modifyIndex, Created: createIndex, Value: canonicalCatalogValue(kind, raw) };
   const record = decodeRecord(kind, new GoFields(fields, 'MirrorRecord'), { ...recordContext, node });
-  return record.ok ? record : { ok: false, error: `${kind} ${JSON.stringify(Key)} (${record.error})` };
+  return record.ok
+    ? record
+    : { ok: false, error: `${kind} ${JSON.stringify(shownName(Key))} (${record.error})` };
 }
 
 /** The tombstone of a row that Consul did not have at `index`. */

@@ -1,3 +1,4 @@
+import { nameCharsMax } from '../../../src/state/write-limits.ts';
 import { keyOddities, type KeyOddity } from '../../consul/rules/key-rules.ts';
 
 /** The flags that Consul's Go client puts on the keys of its Lock and Semaphore recipes. */
@@ -19,6 +20,7 @@ export type KvRemark =
   | 'semaphore-with-holders'
   | 'free-lock'
   | 'free-semaphore'
+  | 'name-too-long'
   | 'value-too-large';
 
 export type Screening = {
@@ -30,6 +32,7 @@ export type Screening = {
 const mustStay: ReadonlySet<KvRemark> = new Set([
   'held-lock',
   'semaphore-with-holders',
+  'name-too-long',
   'value-too-large',
   'not-utf8',
 ]);
@@ -45,6 +48,7 @@ export function screenKv(entry: KvFacts, valueBytesMax: number): Screening {
   else if (entry.flags === semaphoreFlag) {
     remarks.push(namesHolders(entry.value) ? 'semaphore-with-holders' : 'free-semaphore');
   }
+  if (entry.key.length > nameCharsMax) remarks.push('name-too-long');
   if (entry.value.length > valueBytesMax) remarks.push('value-too-large');
   return { copy: !remarks.some((remark) => mustStay.has(remark)), remarks };
 }

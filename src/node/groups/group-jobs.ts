@@ -6,12 +6,10 @@ import type { AuthoredCommand, CommandOutcome } from '../../state/command.ts';
 import { putGroup, readGroups } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
 import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../../state/kv/txn.ts';
-import { refused, type Refusal } from '../../state/refusal.ts';
 import { restoreLocal, restoreReplicated, type Restore } from '../../state/restore/restore.ts';
 import { rowsInPages } from '../../state/scan-rows.ts';
 import type { ReadView } from '../../state/store.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
-import { keyCharsMax } from '../../wire/record.ts';
 import { deletedTrees, haveManyKeys } from '../replica/large-commands.ts';
 import type { Author } from '../../crdt/log-entry.ts';
 
@@ -173,7 +171,6 @@ function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
 
 /** Only this server has the archive, so after a failover the restore must be repeated. */
 function restoreJob(command: Restore, ballot: number): Job {
-  let hasParts = false;
   let current: WriteScope;
   const steps = restoreReplicated(() => current, command);
   let outcome: CommandOutcome = { kind: 'restored', written: 0, deleted: 0, unchanged: 0, spared: [] };
@@ -187,18 +184,11 @@ function restoreJob(command: Restore, ballot: number): Job {
     next: (scope) => {
       current = scope;
       const isComplete = partOf(scope);
-      const isLast = scope.attempt(() => {
-        let step = steps.next();
-        while (step.done !== true && !isComplete()) step = steps.next();
-        const refusal = tooLongKey(scope);
-        outcome = refusal ?? (step.done === true ? step.value : outcome);
-        return { keep: refusal === undefined, value: refusal !== undefined || step.done === true };
-      });
-      if (isLast && outcome.kind === 'restored') markRestore(scope, undefined);
-      // A restore that has stopped early is marked with an earlier ballot, so that it counts as interrupted.
-      else if (!isLast || hasParts) markRestore(scope, isLast ? 0 : ballot);
-      hasParts = true;
-      return isLast;
+      let step = steps.next();
+      while (step.done !== true && !isComplete()) step = steps.next();
+      if (step.done === true) outcome = step.value;
+      markRestore(scope, step.done === true ? undefined : ballot);
+      return step.done === true;
     },
   };
 }
@@ -208,20 +198,4 @@ function markRestore(scope: WriteScope, ballot: number | undefined): void {
   const { restoreBallot, ...group } = must(readGroups(scope.view).get(scope.groupId ?? ''));
   if (restoreBallot !== ballot)
     putGroup(scope, ballot === undefined ? group : { ...group, restoreBallot: ballot });
-}
-
-/**
- * A gateway without peers can store a key that is too long to replicate. No standby would accept a slot with it, so the group
- * would stall.
- */
-function tooLongKey({ changes }: WriteScope): Refusal | undefined {
-  const row = changes.find(
-    ({ after }) => Math.max(after.key.length, after.ix?.length ?? 0) > keyCharsMax,
-  )?.after;
-  if (row === undefined) return undefined;
-  return refused(
-    `the restore has stopped half-way: the name of ${JSON.stringify(row.key.slice(0, 100))} is longer than the ${keyCharsMax} ` +
-      'characters that a group replicates. Save an archive without it, and restore that',
-    400,
-  );
 }

@@ -13,6 +13,8 @@ import type { Swim } from '../../swim/swim.ts';
 const largeTreeKeys = 500;
 /** A scan needs more pages for fewer keys only if their values are large. Those are slow to delete too. */
 const largeTreePages = 8;
+/** The tombstones of a group's batch must fit into one message. */
+const largeTreeNameChars = 1024 * 1024;
 
 export type Decided = (outcome: CommandOutcome, now: Instant) => void;
 
@@ -93,12 +95,13 @@ export function deletedTrees(command: Command): readonly string[] {
 }
 
 export function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
-  let keys = 0;
+  let [keys, nameChars] = [0, 0];
   return prefixes.some((prefix) => {
     let pages = 0;
     for (const page of scanKeys(view, keysBelow(prefix))) {
       keys += page.length;
-      if (keys >= largeTreeKeys || ++pages >= largeTreePages) return true;
+      for (const { key } of page) nameChars += key.length;
+      if (keys >= largeTreeKeys || nameChars >= largeTreeNameChars || ++pages >= largeTreePages) return true;
     }
     return false;
   });

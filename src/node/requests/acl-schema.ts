@@ -8,13 +8,12 @@ import type {
   AclRole,
   AclToken,
 } from '../../state/acl/values.ts';
-import { extended, flag, list, oneOf, type Schema, struct, text, uint } from '../../wire/schema.ts';
+import { anyText, extended, flag, list, oneOf, type Schema, struct, text, uint } from '../../wire/schema.ts';
 
 // The encoding of commands on access control lists, for the gateway that decides them.
 
 const id = text(64);
 const name = text(1024);
-const longText = text(1024 * 1024);
 const many = 10_000;
 
 const link = struct<AclLink>({ id, name });
@@ -34,36 +33,36 @@ const grants = {
 const grantsById = { ...grants, policies: names };
 const tokenFields = {
   accessorId: id,
-  secretId: longText,
-  description: longText,
+  secretId: anyText,
+  description: anyText,
   local: flag,
   authMethod: name,
   createTime: id,
   expirationTime: id,
   expiresMs: uint(),
   legacyType: oneOf('', 'client', 'management'),
-  legacyRules: longText,
+  legacyRules: anyText,
 };
-const newerTokenFields = { givenId: id, name: longText };
-const roleFields = { id, name, description: longText };
-const policy = struct<AclPolicy>({ ...roleFields, rules: longText, datacenters: names });
+const newerTokenFields = { givenId: id, name: anyText };
+const roleFields = { id, name, description: anyText };
+const policy = struct<AclPolicy>({ ...roleFields, rules: anyText, datacenters: names });
 const method = extended<AclAuthMethod>(
   {
     name,
     type: name,
-    displayName: longText,
-    description: longText,
+    displayName: anyText,
+    description: anyText,
     maxTokenTtlNs: uint(),
     tokenLocality: name,
-    config: longText,
+    config: anyText,
   },
-  { tokenNameFormat: longText },
+  { tokenNameFormat: anyText },
 );
 const rule = struct<AclBindingRule>({
   id,
-  description: longText,
+  description: anyText,
   authMethod: name,
-  selector: longText,
+  selector: anyText,
   bindType: name,
   bindName: name,
   bindVarsName: name,
@@ -71,7 +70,7 @@ const rule = struct<AclBindingRule>({
 const secret = struct<AclSeal['secrets'][number]>({
   table: oneOf('token', 'auth-method'),
   id: name,
-  text: longText,
+  text: anyText,
 });
 
 type Of<K extends AclCommand['kind']> = Omit<Extract<AclCommand, { readonly kind: K }>, 'kind'>;
@@ -108,7 +107,7 @@ export const aclVariants: Variants = {
     26,
     struct<Of<'acl-bootstrap'>>({
       accessorId: id,
-      secretId: longText,
+      secretId: anyText,
       createTime: id,
       by: oneOf('request', 'reset', 'configured'),
       resetIndex: uint(),

@@ -17,6 +17,7 @@ import type {
   SessionValue,
 } from '../../state/values.ts';
 import {
+  anyText,
   bytes,
   finite,
   flag,
@@ -38,11 +39,11 @@ import { aclVariants } from './acl-schema.ts';
 import { sharingVariants } from './sharing-schema.ts';
 
 // The encoding of commands that a gateway forwards to the owner of their zone. The limits are above those of the HTTP
-// API, so that an operator who raises a limit on one gateway does not meet another one at the owner.
+// API, so that an operator who raises a limit on one gateway does not meet another one at the owner. The owner alone limits the
+// length of clients' texts, so a request has the same result at every gateway.
 
-const name = text(1024);
-const longText = text(1024 * 1024);
-const key = text(64 * 1024);
+const name = anyText;
+const key = anyText;
 const valueBytesMax = 8 * 1024 * 1024;
 
 /** An unsigned 64-bit number: flags, and indexes as clients send them. */
@@ -82,7 +83,7 @@ function mapOf<T>(inner: Schema<T>, entriesMax: number): Schema<Readonly<Record<
   };
 }
 
-const meta = nullable(textMap(1024, 64 * 1024));
+const meta = nullable(textMap(1024, Infinity));
 
 const node: Schema<NodeValue> = dense<NodeValue>(
   struct({
@@ -101,7 +102,7 @@ const service: Schema<ServiceValue> = dense<ServiceValue>(
     node: name,
     id: name,
     service: name,
-    tags: list(longText, 10_000),
+    tags: list(anyText, 10_000),
     address: name,
     taggedAddresses: nullable(
       mapOf(struct<{ address: string; port: number }>({ address: name, port: finite }), 64),
@@ -110,7 +111,7 @@ const service: Schema<ServiceValue> = dense<ServiceValue>(
     meta,
     weights: struct<{ passing: number; warning: number }>({ passing: finite, warning: finite }),
     enableTagOverride: flag,
-    extra: longText,
+    extra: anyText,
     sourceDigest: absent(text(128)),
   }),
 );
@@ -121,13 +122,13 @@ const check: Schema<CheckValue> = dense<CheckValue>(
     checkId: name,
     name,
     status: name,
-    notes: longText,
-    output: longText,
+    notes: anyText,
+    output: anyText,
     serviceId: name,
     serviceName: name,
-    serviceTags: list(longText, 10_000),
+    serviceTags: list(anyText, 10_000),
     type: name,
-    definition: longText,
+    definition: anyText,
     sourceDigest: absent(text(128)),
     interval: absent(text(128)),
     timeout: absent(text(128)),
@@ -147,7 +148,7 @@ const coordinate: Schema<CoordinateValue> = struct<CoordinateValue>({
 const session: Schema<SessionValue> = dense<SessionValue>(
   struct({
     id: text(64),
-    name: longText,
+    name: anyText,
     node: name,
     lockDelayNs: finite,
     behavior: oneOf('release', 'delete'),
@@ -162,12 +163,12 @@ const session: Schema<SessionValue> = dense<SessionValue>(
 
 const preparedQuery: Schema<PreparedQueryValue> = struct<PreparedQueryValue>({
   id: text(64),
-  name: longText,
+  name: anyText,
   session: text(64),
   token: name,
-  template: struct<PreparedQueryValue['template']>({ type: name, regexp: longText, removeEmptyTags: flag }),
+  template: struct<PreparedQueryValue['template']>({ type: name, regexp: anyText, removeEmptyTags: flag }),
   service: struct<ServiceQuery>({
-    service: longText,
+    service: anyText,
     failover: struct<ServiceQuery['failover']>({
       nearestN: uint(),
       datacenters: nullable(list(name, 10_000)),
@@ -176,9 +177,9 @@ const preparedQuery: Schema<PreparedQueryValue> = struct<PreparedQueryValue>({
       ),
     }),
     onlyPassing: flag,
-    ignoreCheckIds: nullable(list(longText, 10_000)),
-    near: longText,
-    tags: nullable(list(longText, 10_000)),
+    ignoreCheckIds: nullable(list(anyText, 10_000)),
+    near: anyText,
+    tags: nullable(list(anyText, 10_000)),
     nodeMeta: meta,
     serviceMeta: meta,
     connect: flag,
@@ -202,7 +203,7 @@ const kvVerbs = oneOf<KvVerb>(
   'check-not-exists',
 );
 const catalogVerb = oneOf<CatalogVerb>('get', 'set', 'cas', 'delete', 'delete-cas');
-const catalogOp = { verb: catalogVerb, index: uint64, invalid: optional(longText, '') };
+const catalogOp = { verb: catalogVerb, index: uint64, invalid: optional(anyText, '') };
 
 const txnOp = union<TxnOp>({
   kv: [
@@ -222,7 +223,7 @@ const txnOp = union<TxnOp>({
   unknown: [
     5,
     withoutEmpty(
-      struct({ of: oneOf('kv', 'node', 'service', 'check'), verb: name, invalid: optional(longText, '') }),
+      struct({ of: oneOf('kv', 'node', 'service', 'check'), verb: name, invalid: optional(anyText, '') }),
     ),
   ],
 } as never);

@@ -1,7 +1,8 @@
 import { originForm, type Author, type OriginId } from '../../crdt/log-entry.ts';
 import { nodeIdForm } from '../../swim/member.ts';
-import { author, keyCharsMax } from '../../wire/record.ts';
+import { author } from '../../wire/record.ts';
 import {
+  anyText,
   bytes,
   extended,
   flag,
@@ -162,7 +163,7 @@ const position: Schema<LogPosition> = struct<LogPosition>({
 });
 const id = uint();
 const from = hexId(nodeIdForm);
-const reason = text(4096);
+const reason = anyText;
 /** Zones of one owner that one read spans. */
 const zonesMax = 10_000;
 /** The frame that carries the message bounds it further. */
@@ -196,8 +197,8 @@ export const rpcVariants = {
   confirm: [
     66,
     extended<Omit<Confirm, 'kind'>>(
-      { id, from, zones: list(text(64 * 1024), zonesMax) },
-      { groupId: from, session: text(64), prefix: text(keyCharsMax), locked: oneOf('key', 'prefix') },
+      { id, from, zones: list(anyText, zonesMax) },
+      { groupId: from, session: text(64), prefix: anyText, locked: oneOf('key', 'prefix') },
     ),
   ],
   'confirm-reply': [
@@ -205,7 +206,7 @@ export const rpcVariants = {
     extended<Omit<ConfirmReply, 'kind'>>(
       {
         id,
-        refused: nullable(struct<{ zone: string; reason: string }>({ zone: text(64 * 1024), reason })),
+        refused: nullable(struct<{ zone: string; reason: string }>({ zone: anyText, reason })),
         terms: list(uint(), zonesMax),
         position,
       },
@@ -238,7 +239,7 @@ export const rpcVariants = {
     76,
     struct<Omit<StampsAsk, 'kind'>>({
       id,
-      indexes: list(struct<KeyIndex>({ key: text(64 * 1024), index: uint() }), 1024),
+      indexes: list(struct<KeyIndex>({ key: anyText, index: uint() }), 1024),
     }),
   ],
   'stamps-tell': [77, struct<Omit<StampsTell, 'kind'>>({ id, stamps: list(uint(), 1024) })],

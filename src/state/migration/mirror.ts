@@ -9,6 +9,7 @@ import { sourceVersionOver } from '../catalog/own-node-version.ts';
 import type { Row, ReadView } from '../store.ts';
 import { keySeparator } from '../catalog/key.ts';
 import { decodeValue, encodeValue } from '../values.ts';
+import { hasTooLongName } from '../write-limits.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { checksOfNode, getNode, servicesOfNode } from '../catalog/catalog.ts';
 
@@ -109,6 +110,8 @@ export function applyMirror(scope: WriteScope, command: MirrorApply): MirrorOutc
       conflicts.push({ kind: record.kind, key: record.key, held: held ?? nothingHeld });
       continue;
     }
+    // Replication lists such an entry as not copied. Its deletion must leave no tombstone either.
+    if (held === undefined && hasTooLongName(record)) continue;
     const told = { term, timeline: command.timeline, stamp: record.stamp };
     if (held !== undefined && losesByTerm(held, told)) held = relayAgain(scope, held) ?? held;
     const version = isCatalog(record.kind) ? sourceVersionOver(held, told) : told;
