@@ -17,7 +17,6 @@ export interface StatusBody {
   } | null;
   /** Whether the gateways have imported Consul's ACLs, and enforce their own copy. */
   readonly ownAcls?: boolean;
-  readonly openGateways?: readonly string[];
   readonly hosts?: HostCounts | null;
   readonly settings?: SettingsStatus | null;
   /** The copier's node name. */

@@ -104,7 +104,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     ...rightsLines(body),
     // The lines above, the line of a rule and the table of gateways show these kinds.
     ...migrationProblems(body)
-      .filter(({ kind }) => !['open-gateways', 'copier-changes', 'deletes', 'gateway'].includes(kind))
+      .filter(({ kind }) => !['copier-changes', 'deletes', 'gateway'].includes(kind))
       .map(({ text }) => `TROUBLE: ${text}`),
   ];
   const rules = body.rules.flatMap((rule) => {
@@ -136,21 +136,12 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
   return [...head, ...rules, '', gateways].join('\n');
 }
 
-/** Whose ACLs are enforced, and what the gateways allow although Consul denies it. */
-function rightsLines({ source, rules, ownAcls, openGateways = [] }: StatusBody): readonly string[] {
+/** Whose ACLs are enforced. */
+function rightsLines({ source, ownAcls }: StatusBody): readonly string[] {
   if (ownAcls === true) return ["Access control: the fleet's own ACLs"];
   if (source?.acl === undefined || source.acl === 'off') return [];
-  const here = rules.filter(({ phase }) => ['local-reads', 'cutover', 'final'].includes(phase));
-  const open = here.map(({ kind, prefix }) => (kind === 'catalog' ? kind : `${printable(prefix)}*`));
-  const names = openGateways.map(printable).join(', ');
   return [
     'Access control: Consul\'s ACLs. Do not turn it off before "grapevine migrate finish" has imported them',
-    ...(names === ''
-      ? []
-      : [
-          `OPEN TO EVERYBODY at ${names}: ${['registrations', ...open].join(', ')}. An earlier release checks no ` +
-            'permissions: upgrade it. Reverse replication waits until then',
-        ]),
   ];
 }
 

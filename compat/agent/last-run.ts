@@ -23,7 +23,7 @@ export class LastRun {
   constructor({ dataDir, stateInMemory }: Pick<AgentConfig, 'dataDir' | 'stateInMemory'>) {
     this.#file = stateInMemory || dataDir === undefined ? undefined : join(dataDir, lastRunFile);
     const mark = this.#file && textOf(this.#file);
-    // Releases up to 0.6 left no mark, and an upgrade must keep the locks that depend on checks.
+    // A new data directory has no mark, and neither has one of a release before 0.7, whose locks may depend on checks.
     if (mark === undefined) return;
     const [boot, upMs, wallMs] = mark.split(' ');
     const awayMs = Math.round(uptime() * 1000) - Number(upMs);

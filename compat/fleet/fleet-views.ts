@@ -121,7 +121,7 @@ export function quarantineViews(
   after: string,
   limit: number,
 ): readonly QuarantineView[] {
-  return machine.replica.quarantine.page(idOf(after), limit).map((kept) => ({
+  return machine.replica.view.setAside('quarantine', idOf(after), limit).map((kept) => ({
     id: String(kept.id),
     reason: kept.why,
     kind: kept.kind,
@@ -160,7 +160,7 @@ export function fleetCounters(
     healthScore: swim.health,
     divergence: { found: replication.divergences, repaired: replication.divergencesRepaired, lastMs: 0 },
     conflicts: view.setAsideCount('conflicts').now,
-    quarantined: machine.replica.quarantine.count,
+    quarantined: machine.replica.view.setAsideCount('quarantine').ever,
   };
 }
 

@@ -25,12 +25,13 @@ import {
   type Sent,
   type WholeRequest,
 } from '../http/multiplex/client.ts';
-import { connectTarget, pingsHeader, requestBytesMax, type Lane } from '../http/multiplex/frames.ts';
+import { connectTarget, requestBytesMax, type Lane } from '../http/multiplex/frames.ts';
 import { ReceivedVersions } from '../http/multiplex/versions.ts';
 import { passedHeaders } from '../proxy/replies.ts';
 import { framedHeaders, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
+import { upgradeAdvice } from '../../src/swim/member.ts';
 import { signOfLife } from '../wire/signs-of-life.ts';
 
 /** 256 events and the blocked entries of a host are far less. */
@@ -43,13 +44,13 @@ const keepAliveMs = 15_000;
 
 /**
  * Connections to gateways. The protocol has one of its own, so that clients' requests never delay a heartbeat. Those requests
- * share three multiplexed connections: for blocking queries, for signs of life, and for the rest. Long uploads, and all requests to a
- * gateway of version 0.3, take ordinary connections.
+ * share three multiplexed connections: for blocking queries, for signs of life, and for the rest. Long uploads, and all requests
+ * through a proxy, take ordinary connections.
  */
 export class GatewayClient implements GatewayCalls {
   #pools = newPools({});
   readonly #versions = new ReceivedVersions();
-  /** The gateways that have said that they multiplex, with the connections to them. */
+  /** The gateways that have responded, with the connections to them. */
   readonly #multiplexed = new Map<string, Partial<Record<Lane | 'signs', MultiplexClient>>>();
   /** What carries clients' requests now, with the gateway at its other end. */
   readonly #carriers = new Map<Socket | http.ClientRequest, string>();
@@ -131,12 +132,12 @@ export class GatewayClient implements GatewayCalls {
     request.on('error', (error: NodeJS.ErrnoException) =>
       connection.failed(error.message || String(error.code)),
     );
-    request.on('connect', ({ statusCode, headers }, socket, early) => {
+    request.on('connect', ({ statusCode }, socket, early) => {
       clearTimeout(late);
       if (statusCode === 200) {
         this.#carry(socket.setNoDelay(true).setKeepAlive(true, keepAliveMs), gateway);
         socket.unshift(early);
-        return connection.connected(socket, pingsHeader in headers);
+        return connection.connected(socket);
       }
       // A proxy stands before the gateway. The requests are repeated on ordinary connections.
       if (statusCode !== 429) this.#multiplexed.delete(gateway);
@@ -199,10 +200,11 @@ export class GatewayClient implements GatewayCalls {
   async readiness(gateway: string, msMax = answerMsMax): Promise<Ready | Trouble> {
     const answer = await this.#call(gateway, 'ready', undefined, msMax);
     if (answer.kind === 'trouble') return answer;
-    // A gateway of version 0.3 responds with `true`.
-    if (answer.value === true) this.#multiplexed.delete(gateway);
-    else if (!this.#multiplexed.has(gateway)) this.#multiplexed.set(gateway, {});
-    return { ...(answer.value as Readiness), kind: 'ready' };
+    const readiness = answer.value as Readiness | null;
+    // Every gateway from release 0.9 on sends this field.
+    if (readiness?.commits === undefined) return { kind: 'trouble', problem: tooOld, responds: true };
+    if (!this.#multiplexed.has(gateway)) this.#multiplexed.set(gateway, {});
+    return { ...readiness, kind: 'ready' };
   }
 
   readonly attach: GatewayCalls['attach'] = (gateway, request, msMax) =>
@@ -241,7 +243,7 @@ export class GatewayClient implements GatewayCalls {
     for (const connection of Object.values(this.#multiplexed.get(gateway) ?? {})) connection.heardElsewhere();
     const { status, text } = answer.value;
     if (status !== 200) {
-      const problem = status === 404 ? olderProblem : `${text.slice(0, 300)} (${status})`;
+      const problem = status === 404 ? tooOld : `${text.slice(0, 300)} (${status})`;
       return { kind: 'trouble', problem, responds: true };
     }
     try {
@@ -310,7 +312,7 @@ function fitsFrame(request: UpstreamRequest): request is WholeRequest {
   return bytes <= requestBytesMax;
 }
 
-const olderProblem = 'it does not know light agents: upgrade it to this version of Grapevine';
+const tooOld = `it is no gateway, or one that is too old: ${upgradeAdvice}`;
 
 const notAGateway: Trouble = {
   kind: 'trouble',

@@ -13,13 +13,10 @@ export interface Attachment {
   readonly generation: number;
   /** The last token of the host that had `node:write`. It is checked again at each change. */
   token: string;
-  readonly readsDigests: boolean;
   readonly violatesTls: boolean;
   readonly isHostListener: boolean;
   readonly reconnect: CheckValue['reconnect'];
   readonly home: string;
-  /** False for an agent of release 0.7. */
-  readonly choosesRegion: boolean;
   /** These three are from the last heartbeat. */
   regions?: number | undefined;
   roundTripMs?: number | undefined;
@@ -100,9 +97,8 @@ export function displacement(
   region: string,
   regions: number,
 ): DisplacedHost | undefined {
-  const { entries, home, choosesRegion, roundTripMs = 0 } = attachment;
+  const { entries, home, roundTripMs = 0 } = attachment;
   const host = { node: entries.node.node, ...(roundTripMs > farMs && { roundTripMs }) };
-  if (!choosesRegion) return regions > 1 ? { ...host, why: 'old' } : undefined;
   if (home !== region) return { ...host, why: 'refuge' };
   if (regions > 1 && (attachment.regions ?? 0) < regions) return { ...host, why: 'choosing' };
   return roundTripMs > farMs ? { ...host, why: 'far' } : undefined;

@@ -1,3 +1,4 @@
+import { attachedFlags } from '../../src/kernel/last-release.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { inTime, type Clock } from '../../src/kernel/clock.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
@@ -6,7 +7,6 @@ import {
   attachedHealth,
   attachProblem,
   highestGeneration,
-  homeRegion,
   rowsOfNode,
   type AttachedNodeCommand,
 } from '../../src/state/catalog/attached-nodes.ts';
@@ -171,11 +171,6 @@ export class Attachments {
     return told.length === 0 ? undefined : told.includes(true);
   }
 
-  /** See `AskingHost`. */
-  needsNames(node: string): boolean {
-    return this.#byNode.get(catalogKey(node))?.readsDigests === false;
-  }
-
   /**
    * When a gateway fails, all of its hosts come at once. They take turns, and one whose agent would give up before the answer is
    * refused without any work. Otherwise the gateway could spend all of its time on requests that nobody waits for.
@@ -193,7 +188,7 @@ export class Attachments {
   }
 
   async #attach(request: AttachRequest, isHostListener: boolean): Promise<Answer> {
-    const { datacenter, generation, token, missedMs, readsDigests = false, violatesTls = false } = request;
+    const { datacenter, generation, token, missedMs, violatesTls = false } = request;
     const { view, resolve, ports, newId, coordinate } = this.#options;
     const state = withKeptOutputs(view, request.state);
     const { node } = state.node;
@@ -236,11 +231,7 @@ export class Attachments {
     if (hasOwnName === undefined) return nameUnknown;
     const standing = {
       reconnect,
-      // An agent of release 0.7 does not say whether it only takes refuge here.
-      home:
-        request.home === undefined
-          ? (homeRegion(view, node) ?? this.#peers.region)
-          : request.home || this.#peers.region,
+      home: request.home || this.#peers.region,
       keepsNode: request.keepsNode === true,
       hasOwnName,
       digest: secret && secretDigest(secret),
@@ -266,10 +257,8 @@ export class Attachments {
       key,
       generation,
       token,
-      readsDigests,
       violatesTls,
       isHostListener,
-      choosesRegion: request.home !== undefined,
       state,
       entries,
       received: 0,
@@ -287,7 +276,7 @@ export class Attachments {
     // Writes of the previous gateway may have been merged in the same commit.
     this.#compare(attachment);
     if (sameId !== undefined && sameId.key !== key) void this.#removeOldName(nodeValue(sameId).node, request);
-    return { ...this.#answer(attachment, admitted), secret, takesChanges: true };
+    return { ...this.#answer(attachment, admitted), secret, ...attachedFlags };
   }
 
   /** Decided once, since another name at Consul would end the host's sessions there. */
@@ -364,11 +353,11 @@ export class Attachments {
 
   /** Needs only the id, so that trouble with ACLs fails no host. A state is confirmed in time, or reported as pending. */
   heartbeat(request: HeartbeatRequest): Answer | Promise<Answer> {
-    const { id, token, state: whole, changes } = request;
+    const { id, token, changes } = request;
     const attachment = this.#byId.get(id);
     if (attachment === undefined) return detached;
     const { view } = this.#options;
-    const state = changes ? changedState(attachment.state, withKeptOutputs(view, changes)) : whole;
+    const state = changes && changedState(attachment.state, withKeptOutputs(view, changes));
     if (changes !== undefined && state === undefined) return detached;
     if (state !== undefined && !isSameHost(state, attachment.entries)) return detached;
     this.#silent.heard(attachment.key);

@@ -3,10 +3,10 @@ import * as z from 'zod/mini';
 export const displacedHostForm = z.object({
   node: z.string(),
   /**
-   * `choosing`: it has not compared all regions yet. `refuge`: its own region cannot serve it. `old`: its agent is of release 0.7,
-   * which does not look for other regions. `far`: it has chosen this region, and is still far from it.
+   * `choosing`: it has not compared all regions yet. `refuge`: its own region cannot serve it. `far`:
+   * it has chosen this region, and is still far from it.
    */
-  why: z.enum(['choosing', 'refuge', 'old', 'far']),
+  why: z.enum(['choosing', 'refuge', 'far']),
   /** Set if the host is far from its gateway, for whichever reason. */
   roundTripMs: z.optional(z.number()),
 });

@@ -1,3 +1,4 @@
+import { attachFlags } from '../../src/kernel/last-release.ts';
 import { backoffMs } from '../../src/kernel/backoff.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { RunnerPorts } from '../checks/runner-ports.ts';
@@ -130,7 +131,11 @@ export class GatewayLink {
 
   constructor(options: GatewayLinkOptions) {
     this.#options = options;
-    this.#choice = new GatewayChoice(options.gateways, (gateway) => this.#readiness(gateway), options.ports);
+    this.#choice = new GatewayChoice(
+      options.gateways,
+      (gateway) => options.calls.readiness(gateway, this.#patience.ms),
+      options.ports,
+    );
     this.#eventsUpToMs = options.ports.monoMs();
   }
 
@@ -281,15 +286,6 @@ export class GatewayLink {
     }
   }
 
-  /** An older gateway would show a kept host at Consul a second time, and leave its own node passing. */
-  async #readiness(gateway: string): Promise<Ready | Trouble> {
-    const { calls, keptNode } = this.#options;
-    const answer = await calls.readiness(gateway, this.#patience.ms);
-    return answer.kind === 'ready' && keptNode?.isKept === true && answer.keepsNodes !== true
-      ? { kind: 'trouble', responds: true, problem: 'its release knows no "swap -keep-node": upgrade it' }
-      : answer;
-  }
-
   async #attempt(failed: string | undefined): Promise<Choice> {
     const choice = await this.#choose(failed);
     if (choice.problem !== undefined || this.#isStopping) return choice;
@@ -375,12 +371,12 @@ export class GatewayLink {
         datacenter,
         generation,
         token: token(),
-        state: this.#state.whole(state(), false),
+        state: this.#state.whole(state()),
         missedMs,
         reconnect: reconnect && { ms: reconnect.ms, region: reconnect.region ?? gateways.home },
         home: gateways.home ?? '',
         secret: this.#options.secret && (this.#options.secret.get() ?? ''),
-        readsDigests: true,
+        ...attachFlags,
         violatesTls: this.#options.violatesTls,
         keepsNode: this.#options.keptNode?.isKept,
       };
@@ -396,9 +392,6 @@ export class GatewayLink {
     const { calls, state, token, gateways, ports, log } = this.#options;
     this.#rechooseAfter(gateway, rechooseMs);
     let [beats, shortestMs] = [0, Infinity];
-    const takesChanges = this.#attached?.takesChanges === true;
-    const news = (): Partial<HeartbeatRequest> =>
-      takesChanges ? { changes: this.#state.changes(state()) } : { state: this.#state.whole(state(), true) };
     for (let sentMs = ports.monoMs(); this.#attached !== undefined;) {
       const { id, isPending, countsResponses = false } = this.#attached;
       this.#countsResponses = countsResponses;
@@ -421,7 +414,7 @@ export class GatewayLink {
       };
       const answer = await calls.heartbeat(
         gateway,
-        hasState ? { ...beat, token: token(), ...news() } : beat,
+        hasState ? { ...beat, token: token(), changes: this.#state.changes(state()) } : beat,
         this.#patience.ms,
       );
       this.#patience.waited(sentMs, ports.monoMs());

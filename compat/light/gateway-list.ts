@@ -16,8 +16,7 @@ interface Learned {
   /** The seeds that were configured at the time. */
   readonly seeds: string;
   readonly byRegion: Readonly<Record<string, readonly string[]>>;
-  /** Release 0.7 left it out, and took the first region. */
-  readonly home?: string | undefined;
+  readonly home: string | undefined;
 }
 
 const learnedForm = z.object({
@@ -29,9 +28,11 @@ const learnedForm = z.object({
 /** A damaged list is learned again from the seeds. */
 function parseLearned(text: string): Learned {
   try {
-    return learnedForm.parse(JSON.parse(text));
+    const learned = learnedForm.parse(JSON.parse(text));
+    // A list that release 0.7 has stored names no home, which is then its first region.
+    return { ...learned, home: learned.home ?? Object.keys(learned.byRegion)[0] };
   } catch {
-    return { seeds: '', byRegion: {} };
+    return { seeds: '', byRegion: {}, home: undefined };
   }
 }
 
@@ -55,7 +56,7 @@ export class GatewayList {
   get home(): string | undefined {
     if (this.isPinned) return this.#options.pinned;
     if (this.#learned.seeds !== this.#options.seeds().join()) return undefined;
-    return this.#learned.home ?? Object.keys(this.#learned.byRegion)[0];
+    return this.#learned.home;
   }
 
   /** A host that is pinned to a region without gateways chooses as any other host does. */
@@ -123,17 +124,14 @@ export class GatewayList {
   learn(from: string, { others, ...own }: Peers): void {
     const isUsable = (url: string): boolean =>
       schemeOf(url) === schemeOf(from) && (isLoopback(from) || !isLoopback(url));
-    const named = Object.fromEntries(
-      [own, ...(others ?? [])].map(({ region, urls }) => [region, urls.filter(isUsable)]),
+    const byRegion = Object.fromEntries(
+      [own, ...others].map(({ region, urls }) => [region, urls.filter(isUsable)]),
     );
     const seeds = this.isOutdated(from) ? this.#learned.seeds : this.#options.seeds().join();
     const isSameFleet = seeds === this.#learned.seeds;
-    // A gateway of release 0.7 names only its own region.
-    const byRegion = isSameFleet && others === undefined ? { ...this.#learned.byRegion, ...named } : named;
-    const before = isSameFleet ? (this.#learned.home ?? Object.keys(this.#learned.byRegion)[0]) : undefined;
+    const before = isSameFleet ? this.#learned.home : undefined;
     const home = before !== undefined && Object.hasOwn(byRegion, before) ? before : own.region;
-    if (others !== undefined)
-      for (const [url, region] of this.#told) if (!Object.hasOwn(named, region)) this.#told.delete(url);
+    for (const [url, region] of this.#told) if (!Object.hasOwn(byRegion, region)) this.#told.delete(url);
     this.tell(from, own.region);
     this.#keep({ seeds, byRegion, home });
   }

@@ -26,19 +26,13 @@ export interface HostRights {
   readonly accessorId: string;
   /** Left out: the token does not expire. A duration, because the host's clock may be wrong. */
   readonly expiresInMs?: number;
-  /** Null: the token may do everything. Agents of release 0.3 use this field alone. */
+  /** Null: the token may do everything. It has no named rules. */
   readonly rights: RightsDescription | null;
-  /** Replaces `rights.named`. Gateways of release 0.3 leave it out. */
+  /** In place of `rights.named`. Left out with null. */
   readonly digests?: readonly DigestRule[];
 }
 
-export interface AskingHost {
-  readonly node: string;
-  /** An agent of release 0.3 is attached under this name. It cannot use digests, so it gets the names of services and events. */
-  readonly needsNames: boolean;
-}
-
-export function hostRights(caller: Caller, { node, needsNames }: AskingHost, nowMs: number): HostRights {
+export function hostRights(caller: Caller, nowMs: number): HostRights {
   const { accessorId, expiresMs } = caller;
   const token = { accessorId, ...(expiresMs !== undefined && { expiresInMs: expiresMs - nowMs }) };
   const all = describeRights(caller.rights);
@@ -55,23 +49,13 @@ export function hostRights(caller: Caller, { node, needsNames }: AskingHost, now
       ),
     ];
   });
-  const named = resources.map((resource): RightsDescription['named'][number] => {
-    const isOwnName = resource === 'agent' || resource === 'node';
-    if (needsNames && !isOwnName) return [resource, rulesOf(resource)];
-    // One rule for all names: the level of the host's own name, or else the lowest level that any name has.
-    const level = (['write', 'read'] as const).find((access) =>
-      isOwnName ? caller.rights.allows(resource, node, access) : caller.rights.allowsEvery(resource, access),
-    );
-    return [resource, [[], [['', level ?? 'deny']]]];
-  });
-  return { ...token, rights: { ...all, named }, digests };
+  return { ...token, rights: { ...all, named: [] }, digests };
 }
 
 /** Undefined: the token may do everything. */
-export function hostAuthorizer({ accessorId, rights, digests }: HostRights): Authorizer | undefined {
+export function hostAuthorizer({ accessorId, rights, digests = [] }: HostRights): Authorizer | undefined {
   if (rights === null) return undefined;
   const described = describedAuthorizer(rights);
-  if (digests === undefined) return described;
   const rules = new Map(
     digests.map(([resource, bytes, digest, level]) => [`${resource} ${bytes} ${digest}`, level]),
   );

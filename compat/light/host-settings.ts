@@ -18,7 +18,6 @@ export function settingsText(
   { translateWanAddrs, kvValueBytesMax, txnBytesMax, discoveryStaleMsMax }: HostSettings,
   attachment: string,
 ): string {
-  // Gateways of 0.5 ignore the third part.
   const stale = discoveryStaleMsMax > 0 ? `;${Math.ceil(discoveryStaleMsMax)}` : '';
   return `${Number(translateWanAddrs)} ${kvValueBytesMax} ${txnBytesMax};${attachment}${stale}`;
 }

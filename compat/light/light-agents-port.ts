@@ -33,7 +33,6 @@ export interface LightAgentsPort {
     readonly violatingTls: readonly string[];
     readonly displaced: readonly DisplacedHost[];
     readonly hasHomeSeed: boolean | undefined;
-    needsNames(node: string): boolean;
     attach(request: AttachRequest, isHostListener?: boolean): Promise<Answer>;
     heartbeat(request: HeartbeatRequest): Answer | Promise<Answer>;
     /** Resolves with whether the node was removed. */

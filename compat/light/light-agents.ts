@@ -1,3 +1,4 @@
+import { readinessFlags } from '../../src/kernel/last-release.ts';
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
 import { attachedHealth, attachedNodes, isAttachedNode } from '../../src/state/catalog/attached-nodes.ts';
@@ -74,8 +75,7 @@ export class LightAgents implements LightAgentsPort {
 
   get readiness(): Readiness {
     return {
-      multiplexes: true,
-      keepsNodes: true,
+      ...readinessFlags,
       rollbacks: recentIndexSteps(this.#options.view, this.#options.fleetMs()),
       hosts: this.attachments.size,
       region: this.attachments.region,

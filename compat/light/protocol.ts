@@ -17,7 +17,7 @@ import type { IndexStep } from '../../src/state/migration/rollbacks.ts';
 //
 // An agent has one request under way. After any failure it attaches again, under a higher generation. So a late request can only
 // concern an attachment that has been replaced, and needs no sequence number. For the same reason both sides agree on the state to
-// which changes apply. Agents and gateways of release 0.4 or earlier exchange the whole node at each change.
+// which changes apply.
 
 export const agentsPath = '/v1/grapevine/agents/';
 
@@ -63,24 +63,20 @@ export interface HostChanges extends HostState {
   readonly removedChecks: readonly string[];
 }
 
-/** The response to `ready`. A gateway of release 0.3 sends `true`. */
+/** The response to `ready`. */
 export interface Readiness {
-  readonly multiplexes?: true;
   /** How many agents are attached. */
   readonly hosts?: number;
-  /** Gateways of release 0.7 do not tell. */
   readonly region?: string;
   /** See `Fitness`. */
   readonly isSound?: boolean;
-  /** Its writes succeed, if only late. Gateways of release 0.8 do not tell. */
+  /** Its writes succeed, if only late. */
   readonly commits?: boolean;
-  /** It still takes agents, but a swap should wait. Gateways of release 0.8 do not tell. */
+  /** It still takes agents, but a swap should wait. */
   readonly hasFullCore?: boolean;
-  /** Its writes have lately waited for the disk. Gateways of release 0.7 do not tell. */
+  /** Its writes have lately waited for the disk. */
   readonly hasSlowDisk?: boolean;
-  /** It understands `AttachRequest.keepsNode`. Gateways of release 0.5 do not. */
-  readonly keepsNodes?: true;
-  /** For the agent's watches. Agents of release 0.7 ignore all but rollbacks. Gateways of release 0.6 do not tell. */
+  /** For the agent's watches. */
   readonly rollbacks?: readonly IndexStep[];
 }
 
@@ -91,12 +87,12 @@ export interface RegionPeers {
 }
 
 export interface Peers extends RegionPeers {
-  /** A few gateways of each other region. Agents of release 0.7 would move there for load, and do not read this field. */
-  readonly others?: readonly RegionPeers[];
+  /** A few gateways of each other region. */
+  readonly others: readonly RegionPeers[];
 }
 
 export interface AttachRequest {
-  /** From the last attachment, or ''. Agents of release 0.3 leave it out, and get none. */
+  /** From the last attachment, or ''. Left out: the agent keeps no secret, and gets none. */
   readonly secret?: string | undefined;
   readonly datacenter: string;
   readonly generation: number;
@@ -105,13 +101,11 @@ export interface AttachRequest {
   readonly state: HostState;
   /** The agent may have missed the events of so many milliseconds. */
   readonly missedMs: number;
-  /** The agent understands `HostRights.digests`. Agents of release 0.3 leave this out. */
-  readonly readsDigests?: boolean | undefined;
   /** The agent has `verify_outgoing`, and reaches gateways over plain HTTP all the same. */
   readonly violatesTls?: boolean | undefined;
   /** The host has kept its node at Consul. */
   readonly keepsNode?: boolean | undefined;
-  /** The region where the host belongs; '' for that of this gateway. Agents of release 0.7 leave it out. */
+  /** The region where the host belongs; '' for that of this gateway. */
   readonly home?: string | undefined;
   /** `advertise_reconnect_timeout`. Without `region`, the host's region is that of this gateway. */
   readonly reconnect?: { readonly ms: number; readonly region?: string | undefined } | undefined;
@@ -119,15 +113,14 @@ export interface AttachRequest {
 
 export interface HeartbeatRequest {
   readonly id: string;
-  readonly state?: HostState | undefined;
   readonly changes?: HostChanges | undefined;
   /** What the agent has answered by itself since the last heartbeat. */
   readonly responses?: readonly ResponseCount[] | undefined;
-  /** Of how many regions the host has chosen its own; 0 while it is choosing, or has taken refuge. Not sent by release 0.7. */
+  /** Of how many regions the host has chosen its own; 0 while it is choosing, or has taken refuge. */
   readonly regions?: number | undefined;
   /** The shortest time of a heartbeat in this attachment, once there were a few. */
   readonly roundTripMs?: number | undefined;
-  /** See `GatewayList.hasHomeSeed`. Not sent by release 0.8. */
+  /** See `GatewayList.hasHomeSeed`. */
   readonly hasHomeSeed?: boolean | undefined;
   /** Replaces the token of the attachment, if it has `node:write`. */
   readonly token?: string | undefined;
@@ -167,8 +160,6 @@ export type Answer =
       readonly isConsulOff?: true;
       /** Sent at the attachment. */
       readonly secret?: string | undefined;
-      /** Sent at the attachment: heartbeats may have `changes`. */
-      readonly takesChanges?: true;
       /** Sent at the attachment, and after a change. */
       readonly peers?: Peers | undefined;
       /** Why the agent should look for another gateway. */

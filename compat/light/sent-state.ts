@@ -3,8 +3,6 @@ import { jsonBytes, type HostChanges, type HostState, type SentCheck } from './p
 
 /** Outputs fill a request up to this size. The rest follows in the next requests. */
 const partBytes = 512 * 1024;
-/** The same for a gateway of release 0.4 or earlier, which needs all in one request. */
-const wholeBytes = 3 * 1024 * 1024;
 /** A longer output is cut. With all of its characters escaped it still fits into a request. */
 const outputLengthMax = 512 * 1024;
 
@@ -22,19 +20,14 @@ export class SentState {
     return this.#hasDeferred;
   }
 
-  /** Begins anew. `isLast`: no changes can follow. */
-  whole(state: HostState, isLast: boolean): HostState {
+  /** Begins anew. */
+  whole(state: HostState): HostState {
     [this.#services, this.#checks] = [new Map(), new Map()];
-    const { node, services, checks } = this.#take(state, isLast ? wholeBytes : partBytes);
-    this.#hasDeferred &&= !isLast;
+    const { node, services, checks } = this.changes(state);
     return { node, services, checks };
   }
 
   changes(state: HostState): HostChanges {
-    return this.#take(state, partBytes);
-  }
-
-  #take(state: HostState, bytesMax: number): HostChanges {
     const [sentServices, sentChecks] = [this.#services, this.#checks];
     const isNew = (check: SentCheck): boolean =>
       !isDeepStrictEqual(check, sentChecks.get(check.value.checkId));
@@ -47,7 +40,7 @@ export class SentState {
       .filter(isNew)
       .toSorted((a, b) => a.value.output.length - b.value.output.length);
     const urgent = [...services, ...changed.map(deferred).filter(isNew)];
-    let room = bytesMax - jsonBytes(urgent);
+    let room = partBytes - jsonBytes(urgent);
     const checks = changed.flatMap((check, at) => {
       if (check.value.output.length <= deferredText.length) return check;
       if (room >= 0) room -= jsonBytes(cut(check));

@@ -13,7 +13,7 @@ import type { CheckValue } from '../../src/state/values.ts';
 export interface KnownGateway {
   readonly isLive: boolean;
   readonly region: string;
-  /** Changes with each start. Undefined for a gateway of release 0.3. */
+  /** Changes with each start. */
   readonly process: string | undefined;
 }
 

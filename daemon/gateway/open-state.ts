@@ -17,6 +17,7 @@ import { loadMembers } from '../../src/io/store/persisted-members.ts';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
+import { upgradeData } from './upgrade-data.ts';
 import { Space } from '../../src/state/space.ts';
 import { Journal } from '../../src/state/journal.ts';
 import { ownPrefix } from '../../compat/incident/key-history.ts';
@@ -49,13 +50,15 @@ export function openState(config: AgentConfig): State {
   checkDatacenter(store, config.datacenter);
   const nodeId = loadNodeId(store, dataDir, config.nodeId);
   removeDamage(store, file ?? '');
+  const origin = loadOrigin(store);
+  upgradeData(store, origin, nodeId);
   store.countPrefixes(config.quotas.map(({ prefix }) => prefix));
   const space = new Space(config.nodeName, config.quotas, (prefix) => store.bytesBelow(prefix));
   const unrecorded = config.history && [ownPrefix, ...config.history.excluded];
   const journal = new Journal(unrecorded && ((key) => !unrecorded.some((prefix) => key.startsWith(prefix))));
   const replica = new Replica({
     store,
-    origin: loadOrigin(store),
+    origin,
     nodeId,
     nodeName: config.nodeName,
     space,

@@ -17,3 +17,16 @@ export const consulSettingsFields = { departures: [] } as const;
 
 /** In the register that describes Consul. Without it, 0.9 only warns of some settings that must stop a step. */
 export const sourceFlags = { comparesAllSettings: true } as const;
+
+/** In the gossip messages `want` and `sync-vector`, whose fields are positional. 0.9 requires these numbers, and ignores them. */
+export const wantFields = { safeStampS: 0 } as const;
+export const vectorFields = { collectedBelow: 0, seenStampS: 0 } as const;
+
+/** In a light agent's request to attach. Without it, a gateway of 0.9 sends names that the agent's clients may not read. */
+export const attachFlags = { readsDigests: true } as const;
+
+/** In a gateway's response to `ready`. Without it, a light agent of 0.9 that has kept its node at Consul avoids the gateway. */
+export const readinessFlags = { keepsNodes: true } as const;
+
+/** In its response to `attach`. Without it, that agent sends its whole node with each change, in a field that is no longer read. */
+export const attachedFlags = { takesChanges: true } as const;

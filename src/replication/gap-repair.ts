@@ -1,3 +1,4 @@
+import { wantFields } from '../kernel/last-release.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
 import { contiguousHead, countSeqs, headOf, missingRanges, type SeqRanges } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
@@ -15,7 +16,6 @@ import type { Links } from './links.ts';
 import type { TreeBroadcast } from './tree-broadcast.ts';
 import type { MissingEntries, ReplicationStats } from './stats.ts';
 import { contextOf } from './superseded.ts';
-import type { Stability } from './stability.ts';
 import type { Topology } from './topology.ts';
 
 /** Entries of one origin that are missing here: between seqs that were seen, or up to a head that was heard of. */
@@ -65,7 +65,6 @@ export interface GapRepairOptions {
   readonly links: Links;
   readonly outbox: Outbox;
   readonly broadcast: TreeBroadcast;
-  readonly stability: Stability;
   readonly stats: ReplicationStats;
   readonly random: () => number;
   /** Too much is missing to ask for it gap by gap: plans a sync, with this peer if one is named. */
@@ -263,7 +262,7 @@ export class GapRepair {
       origin,
       // The newest, where there are very many.
       ranges: missing.slice(-rangesPerWantMax),
-      safeStampS: this.#options.stability.safeS(origin),
+      ...wantFields,
     });
   }
 

@@ -110,10 +110,10 @@ export class Replication {
     const regionFreshness = (this.#regionFreshness = new RegionFreshness(origins));
     regionFreshness.addOrigin(self.region, log.origin);
     regionFreshness.setOwn(log.origin);
-    const stability = (this.#stability = new Stability(log, origins, regionFreshness, nowMs));
+    const stability = (this.#stability = new Stability(log, regionFreshness, nowMs));
     this.#heads = new Heads({ log, origins, topology, regionFreshness, stability, random, nowMs });
     this.#heartbeats = new Heartbeats(topology, random, nowMs);
-    this.#syncServer = new SyncServer(log, origins, outbox, stability, isComplete);
+    this.#syncServer = new SyncServer(log, origins, outbox, isComplete);
     this.#sync = new Sync({
       log,
       origins,
@@ -121,7 +121,6 @@ export class Replication {
       topology,
       links,
       outbox,
-      stability,
       stats,
       random,
       nowMs,
@@ -139,7 +138,6 @@ export class Replication {
       links,
       outbox,
       broadcast,
-      stability,
       stats,
       random,
       requestSync: (peerId, atMs) => this.#sync.plan(peerId, atMs),

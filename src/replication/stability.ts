@@ -1,8 +1,5 @@
-import type { OriginId } from '../crdt/log-entry.ts';
-import { contiguousHead } from '../crdt/seq-ranges.ts';
 import type { Instant } from '../kernel/instant.ts';
 import type { ReplicatedLog } from './log.ts';
-import type { OriginTable } from './origin-table.ts';
 import type { OwnStamps, RegionFreshness } from './region-freshness.ts';
 
 export const secondUs = 1_000_000;
@@ -16,49 +13,27 @@ const minimumMs = 1000;
  */
 const silentMs = 20_000;
 
-/** Among how many entries `safeS` looks for one that still has a record. */
-const entriesMax = 64;
-
 /**
  * Up to which stamps everything that members wrote has been seen, by this gateway and by all (causal stability). In
  * whole seconds, rounded down. Tombstones below the latter are of no use any more.
  */
 export class Stability {
   readonly #log: ReplicatedLog;
-  readonly #origins: OriginTable;
   readonly #regionFreshness: RegionFreshness;
   readonly #claimsFromMs: number;
   #computedMs = Number.NEGATIVE_INFINITY;
   #seenS = 0;
   #stableS = 0;
 
-  constructor(log: ReplicatedLog, origins: OriginTable, regionFreshness: RegionFreshness, nowMs: number) {
+  constructor(log: ReplicatedLog, regionFreshness: RegionFreshness, nowMs: number) {
     this.#claimsFromMs = nowMs + silentMs;
     this.#log = log;
     this.#regionFreshness = regionFreshness;
-    this.#origins = origins;
   }
 
   own(now: Instant): OwnStamps {
     this.#compute(now);
     return { stampS: Math.floor(this.#log.stampNow(now) / secondUs), seenStampS: this.#seenS };
-  }
-
-  /**
-   * The entries of this origin that are missing here were written after this second. It stands in for marks (collected.ts) with
-   * peers before 0.5, which tell only the stamp below which they have collected.
-   */
-  safeS(origin: OriginId): number {
-    const row = this.#origins.row(origin);
-    const provenS = this.#regionFreshness.provenStampS(row);
-    if (provenS > 0) return provenS;
-    const newest = this.#log.read(
-      origin,
-      { from: 1, to: contiguousHead(this.#origins.seen(row)) },
-      entriesMax,
-      1,
-    );
-    return Math.floor((newest.flatMap(({ records }) => records)[0]?.stamp ?? 0) / secondUs);
   }
 
   /** All members have seen everything up to this; 0 while that is not known of one of them. */

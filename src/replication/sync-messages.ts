@@ -56,14 +56,13 @@ export interface SyncVectorMessage {
   readonly kind: 'sync-vector';
   readonly id: number;
   readonly by: string;
-  /** See `ReplicatedLog`. It counts only where one side is of a release before 0.5. */
+  /** These two are unused: see `vectorFields`. */
   readonly collectedBelow: number;
-  /** Up to this second of stamps the sender has seen everything that members wrote. Only releases before 0.5 read it. */
   readonly seenStampS: number;
   /** Numbers of the buckets that differ. */
   readonly buckets: readonly number[];
   readonly seen: readonly OriginSeen[];
-  /** The marks of those origins: see collected.ts. Releases before 0.5 leave it out. */
+  /** The marks of those origins: see collected.ts. */
   readonly marks?: readonly Dot[];
 }
 
@@ -105,7 +104,7 @@ export interface SyncHintMessage {
   readonly digest: number;
   /** The member that brought the entries into the region: the root of the tree along which hints are forwarded. */
   readonly root: string;
-  /** The sender is fetching a backlog of these logs from another region. Releases before 0.9 take this for a plain hint. */
+  /** The sender is fetching a backlog of these logs from another region. */
   readonly fetching?: readonly OriginId[];
 }
 
@@ -133,7 +132,7 @@ export interface StatePageMessage {
   readonly rows: readonly StateRow[];
   /** `Page.conflicts`. */
   readonly aside: readonly StateRow[];
-  /** In the last page: the marks of all origins. Releases before 0.5 leave it out. */
+  /** In the last page: the marks of all origins, unless they are too many for a message. */
   readonly marks?: readonly Dot[];
 }
 
@@ -166,9 +165,9 @@ export interface AuditRow extends Cursor {
 /** Answers `audit-ask` where the runs differ: the sender's rows, and what it had seen when it read them. */
 export interface AuditRowsMessage {
   readonly kind: 'audit-rows';
-  /** Only 0.4 sends and reads it. It proves nothing of a gateway that has run alone. */
+  /** Unused. It keeps the position of the next field. */
   readonly seenStampS?: number;
-  /** What the sender had seen of all logs. Releases before 0.5 leave it out. */
+  /** What the sender had seen of all logs. */
   readonly allSeen?: readonly OriginRanges[];
   readonly id: number;
   readonly by: string;

@@ -1,3 +1,4 @@
+import { vectorFields } from '../kernel/last-release.ts';
 import { headOf, type SeqRange, type SeqRanges } from '../crdt/seq-ranges.ts';
 import { must } from '../kernel/assert.ts';
 import type { Instant } from '../kernel/instant.ts';
@@ -9,7 +10,6 @@ import { bodyOf, isOverwritten, type EntryBody, type OriginName, type OriginSeen
 import { entriesPerMessageMax, originsMax, rangesMax, rowsMax } from './messages.ts';
 import { bucketOf, type OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
-import type { Stability } from './stability.ts';
 import { bodyBytes, packetBytes, recordBytes } from './sizes.ts';
 import { StatePages } from './state-pages.ts';
 import { contextOfOrigins } from './superseded.ts';
@@ -40,24 +40,16 @@ export class SyncServer {
   readonly #log: ReplicatedLog;
   readonly #origins: OriginTable;
   readonly #outbox: Outbox;
-  readonly #stability: Stability;
   readonly #isComplete: () => boolean;
   /** The peers that are served (node ids), and when each asked last. */
   readonly #served = new Map<string, { readonly atMs: number; readonly pages: StatePages }>();
-  /** Peers that were refused entries, until their next sync. One before 0.5 reads no marks, and is told that everything was collected. */
+  /** Peers that were refused entries, until their next sync, whose marks make them fetch whole state. */
   readonly #needWholeState = new Set<string>();
 
-  constructor(
-    log: ReplicatedLog,
-    origins: OriginTable,
-    outbox: Outbox,
-    stability: Stability,
-    isComplete: () => boolean,
-  ) {
+  constructor(log: ReplicatedLog, origins: OriginTable, outbox: Outbox, isComplete: () => boolean) {
     this.#log = log;
     this.#origins = origins;
     this.#outbox = outbox;
-    this.#stability = stability;
     this.#isComplete = isComplete;
   }
 
@@ -76,6 +68,7 @@ export class SyncServer {
       return;
     }
     if (!this.#admit(message.by, id, from, now.monoMs)) return;
+    this.#needWholeState.delete(message.by);
     const wanted = new Set(buckets);
     const seen: OriginSeen[] = [];
     const logs: OriginLog[] = [];
@@ -100,10 +93,7 @@ export class SyncServer {
           kind: 'sync-vector',
           id,
           by: this.#log.nodeId,
-          collectedBelow: this.#needWholeState.delete(message.by)
-            ? Number.MAX_SAFE_INTEGER
-            : this.#log.collectedBelow,
-          seenStampS: this.#stability.own(now).seenStampS,
+          ...vectorFields,
           buckets,
           seen,
           marks: marksOf(logs),

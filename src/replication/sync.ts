@@ -10,7 +10,6 @@ import type { OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
 import { CrossingLogs } from './crossing-logs.ts';
 import { streamBytesMin } from './sizes.ts';
-import { secondUs, type Stability } from './stability.ts';
 import { StateTransfer } from './state-transfer.ts';
 import type { ReplicationStats } from './stats.ts';
 import type {
@@ -32,7 +31,6 @@ export interface SyncOptions {
   readonly topology: Topology;
   readonly links: Links;
   readonly outbox: Outbox;
-  readonly stability: Stability;
   readonly stats: ReplicationStats;
   readonly random: () => number;
   /** About how often a sync is opened when none is planned. Where nothing differs it costs two packets. */
@@ -336,13 +334,7 @@ export class Sync {
   }
 
   /** Whether the peer may have collected a tombstone of one of these entries. */
-  #hasMissedCollected(
-    missing: readonly OriginRanges[],
-    { marks, collectedBelow }: SyncVectorMessage,
-  ): boolean {
-    const { stability } = this.#options;
-    if (marks === undefined)
-      return missing.some(({ origin }) => stability.safeS(origin) * secondUs < collectedBelow);
+  #hasMissedCollected(missing: readonly OriginRanges[], { marks = [] }: SyncVectorMessage): boolean {
     const seqs = new Map(marks.map(({ origin, seq }) => [origin, seq]));
     return missing.some(({ origin, ranges }) => upTo(ranges, seqs.get(origin) ?? 0).length > 0);
   }

@@ -51,21 +51,15 @@ export function collectTombstones(
     if (isReplicated(kind)) dropped(must(scope.view.get(kind, key)));
     scope.removeRow(kind, key);
   }
-  const { count, next } = sweepLocalRows(scope, command, belowIndex);
+  const { count, next } = sweepLocalRows(scope, command);
   return { kind: 'collected', count: Math.max(old.length, count), ...(next && { next }) };
 }
 
 /** Removes local rows that are no longer needed. No index finds them, so a series of commands examines all rows of their kinds. */
-function sweepLocalRows(
-  scope: WriteScope,
-  { from, limit }: CollectTombstones,
-  belowIndex: number,
-): Omit<Collected, 'kind'> {
+function sweepLocalRows(scope: WriteScope, { from, limit }: CollectTombstones): Omit<Collected, 'kind'> {
   const sweeps: readonly (readonly [Kind, (row: Row) => boolean])[] = [
     [Kind.lockDelay, (row) => hasEnded(scope, row)],
     [Kind.lockTerms, (row) => isUnusedNote(scope, row)],
-    // Releases before 0.5 stored index floors with a value.
-    [Kind.indexFloor, (row) => row.value !== null && row.modifyIndex < belowIndex],
   ];
   let [count, left] = [0, examinedPerRemoval * limit];
   const first = from === undefined ? 0 : sweeps.findIndex(([kind]) => kind === from.kind);

@@ -116,4 +116,4 @@ export function nameKey(facts: MemberFacts): string {
 
 /** What to do about a member that has no version of the protocol in common with this one. */
 export const upgradeAdvice =
-  'a fleet may mix only two consecutive releases. Upgrade every older gateway to 0.9 first (docs/upgrade.md)';
+  'a fleet may mix only two consecutive releases. Upgrade every older gateway and light agent to 0.9 first (docs/upgrade.md)';

@@ -372,6 +372,7 @@ describe('a light agent whose gateway has ACLs and TLS', () => {
         generation: 1,
         token,
         missedMs: 0,
+        home: '',
         state: { node, services: [], checks: [], ...state },
       };
       return gateway.put('/v1/grapevine/agents/attach', JSON.stringify({ ...request, ...fields }));
@@ -431,8 +432,14 @@ describe('a light agent whose gateway has ACLs and TLS', () => {
       expect(
         Object.keys((await gateway.json<{ Services: object }>('/v1/catalog/node/other')).Services),
       ).toEqual(['s']);
-      const state = { node: { ...node, node: 'host' }, services: [], checks: [] };
-      expect(await gateway.json('/v1/grapevine/agents/heartbeat', { id, state })).toEqual({
+      const changes = {
+        node: { ...node, node: 'host' },
+        services: [],
+        checks: [],
+        removedServices: [],
+        removedChecks: [],
+      };
+      expect(await gateway.json('/v1/grapevine/agents/heartbeat', { id, changes })).toEqual({
         kind: 'detached',
       });
     });

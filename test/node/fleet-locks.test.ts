@@ -78,7 +78,7 @@ describe('a new gateway that gets keys and sessions before it knows any zone', (
       });
       const all = [a, b, c, newcomer];
       converge(all);
-      expect(all.map(({ replica }) => replica.quarantine.count)).toEqual([0, 0, 0, 0]);
+      expect(all.map(({ replica }) => replica.view.setAsideCount('quarantine').ever)).toEqual([0, 0, 0, 0]);
       expect(newcomer.replica.headSeq).toBe(0);
     },
   );

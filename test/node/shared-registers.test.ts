@@ -3,7 +3,6 @@ import type { ReplicatedRecord } from '../../src/crdt/log-entry.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { aclKey } from '../../src/state/acl/values.ts';
 import { Kind, ownNodeTerm } from '../../src/state/kinds.ts';
-import { quarantineRowsMax } from '../../src/state/store.ts';
 import { catalogKey } from '../../src/state/catalog/key.ts';
 import { encodeKv, encodeValue } from '../../src/state/values.ts';
 import { Gateway } from './fleet.ts';
@@ -48,8 +47,8 @@ function merged(records: readonly ReplicatedRecord[], writers = ['a', 'b']): rea
   return readers;
 }
 
-const reasonsAt = ({ replica }: Gateway): readonly string[] =>
-  replica.quarantine.page(0, 10).map(({ why }) => why);
+const reasonsAt = ({ store }: Gateway): readonly string[] =>
+  store.setAside('quarantine', 0, 10).map(({ why }) => why);
 
 describe('two values with one stamp', () => {
   test.each([
@@ -67,7 +66,7 @@ describe('two values with one stamp', () => {
   ])('are a fork, also after a restart, if %s', (_, records, writers) => {
     for (const gateway of merged(records, writers)) {
       gateway.restarted();
-      expect([reasonsAt(gateway), gateway.replica.quarantine.count]).toEqual([['forked'], 1]);
+      expect(reasonsAt(gateway)).toEqual(['forked']);
     }
   });
 });
@@ -81,28 +80,5 @@ test('a fork is still reported after its register was rewritten, and the gateway
   );
   expect(gateway.store.get(Kind.session, id)?.ix).toBe('c');
   gateway.restarted();
-  expect([reasonsAt(gateway), gateway.replica.quarantine.count]).toEqual([['forked'], 1]);
+  expect(reasonsAt(gateway)).toEqual(['forked']);
 });
-
-test.each([3, quarantineRowsMax + 5])(
-  '%d ties that 0.8 has quarantined do not count, but a later fork does',
-  (count) => {
-    const [gateway] = merged([twin('a'), twin('b')]);
-    const place = { why: 'forked', zone: '', zoneTerm: 0, atUs: startUs, replayed: false };
-    const { origin } = new Gateway('a').replica;
-    const quarantine = (record: ReplicatedRecord, seq: number): unknown =>
-      gateway.store.transact(() =>
-        gateway.store.putSetAside('quarantine', {
-          ...record,
-          ...place,
-          kind: record.kind as Kind,
-          origin,
-          seq,
-        }),
-      );
-    for (let seq = 1; seq <= count; seq++) quarantine(twin('a'), seq);
-    expect(gateway.restarted().quarantine.count).toBe(0);
-    quarantine(copy('a'), count + 1);
-    expect([reasonsAt(gateway), gateway.replica.quarantine.count]).toEqual([['forked'], 1]);
-  },
-);

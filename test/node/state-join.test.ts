@@ -194,7 +194,7 @@ describe('joining whole state', () => {
     expect(away.state()).toEqual(a.state());
   });
 
-  test('keeps the mark of a log, and takes its head for the mark once an earlier release has collected', () => {
+  test('keeps the mark of a log over a restart', () => {
     const a = new Gateway('a').found();
     a.do(put('k', '1'));
     a.do({ kind: 'kv-delete', key: 'k' });
@@ -202,8 +202,6 @@ describe('joining whole state', () => {
     a.do(put('later', '1'));
     collect(a);
     expect(a.restarted().originLog(origin)?.collectedSeq).toBe(headSeq);
-    a.transact(() => a.store.setMeta('collected-below', String(a.replica.collectedBelow + 1)));
-    expect(a.restarted().originLog(origin)?.collectedSeq).toBe(headSeq + 1);
   });
 
   test('tells the index below which tombstones may be gone', () => {

@@ -162,7 +162,7 @@ describe('messages', () => {
     );
   });
 
-  test('a context of more than 256 logs is whole, and an earlier release reads the first 256', () => {
+  test('a context of more than 256 logs is whole, and has the first 256 in the field that release 0.9 bounds', () => {
     const logs = Array.from({ length: 700 }, (_, i) => ({
       origin: i.toString(16).padStart(32, '0') as OriginId,
       ranges: [{ from: 1, to: i + 1 }],

@@ -49,14 +49,11 @@ const stores: readonly (readonly [string, () => Store])[] = [
 ];
 
 describe.each(stores)('collecting tombstones in %s', (_name, open) => {
-  test('removes old index floors, also those of earlier releases', () => {
+  test('removes old index floors', () => {
     const machine = new Machine(open());
     const { store, replica } = machine;
     store.transact(() => {
-      replica.writeLocally(instantAt(2000), (scope) => {
-        scope.put(Kind.indexFloor, 'earlier', Uint8Array.of(1));
-        raiseIndexFloor(scope, 'old');
-      });
+      replica.writeLocally(instantAt(2000), (scope) => raiseIndexFloor(scope, 'old'));
       replica.writeLocally(instantAt(5000), (scope) => raiseIndexFloor(scope, 'young'));
     });
     machine.step({ kind: 'collect-tombstones', belowIndex: 4000, limit: 10 }, 6000);

@@ -66,7 +66,7 @@ export class MultiplexClient {
     return !this.#isRetired && this.#socket?.destroyed !== true;
   }
 
-  connected(socket: Socket, takesPings: boolean): void {
+  connected(socket: Socket): void {
     this.#settle();
     this.#socket = socket;
     this.#frames = new Frames(socket, {
@@ -74,7 +74,7 @@ export class MultiplexClient {
       backlogBytesMax: Infinity,
       receive: this.#receive,
     });
-    if (takesPings) this.#silence = new Silence(socket, () => this.#frames?.send(Frame.ping, 0));
+    this.#silence = new Silence(socket, () => this.#frames?.send(Frame.ping, 0));
     socket.on('close', () => this.failed('the connection was closed'));
     for (const [id, open] of this.#open) this.#transmit(id, open);
     this.#closeIfDone();

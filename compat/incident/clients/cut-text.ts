@@ -34,7 +34,7 @@ export interface CutCost {
   }>;
   /** `Requests`: writes and consistent reads since the gateways began to count. */
   readonly Prefixes: Listed<{ readonly Prefix: string; readonly Requests: number; readonly Needs: string }>;
-  /** Locks of other regions that clients of this one keep reading. Release 0.8 leaves out this field and the following ones. */
+  /** Locks of other regions that clients of this one keep reading. */
   readonly Standbys?: Listed<{ readonly Key: string; readonly Needs: string }>;
   readonly ExternalNodes?: Listed<{ readonly Node: string; readonly Needs: string }>;
   /** The addresses of the region's gateways, if the files of its hosts name none of them. */
@@ -54,7 +54,6 @@ const shownMax = 5;
 export const hostReasons = {
   choosing: 'has not compared all regions yet; if that lasts, it cannot reach their gateways',
   refuge: 'has taken refuge in another region, and returns by itself',
-  old: 'runs release 0.7, which does not look for a nearer region: upgrade it',
   far: 'has no gateway near it',
 };
 

@@ -3,7 +3,6 @@ import { hostRights } from '../../light/host-rights.ts';
 import type { LightAgentsPort } from '../../light/light-agents-port.ts';
 import { agentsPath, protocolBytesMax, type Answer } from '../../light/protocol.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
-import { askingNode } from '../asking-node.ts';
 import type { Handler, Route } from '../route.ts';
 import type { ResponseSink } from '../../wire/response-counts.ts';
 
@@ -71,11 +70,7 @@ const names = withAgents(({ query, caller }, { searchNames }) => {
 });
 
 /** Lets an agent check its clients' tokens without `acl:read`. */
-const rights: Handler = (request, context) => {
-  const node = askingNode(request, context);
-  const needsNames = context.lightAgents?.attachments.needsNames(node) === true;
-  return plainJson(hostRights(request.caller, { node, needsNames }, context.fleetMs()));
-};
+const rights: Handler = (request, context) => plainJson(hostRights(request.caller, context.fleetMs()));
 
 /** Tokens are in the bodies. */
 const protocol = {

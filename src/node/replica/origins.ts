@@ -21,8 +21,8 @@ export interface Origin {
   isChanged: boolean;
 }
 
-/** `collectedBelow` in the database. Releases before 0.5 raise only the first, so the marks of logs hold while both are equal. */
-const [collectedName, markedName] = ['collected-below', 'marked-below'];
+/** `collectedBelow` in the database. */
+const collectedName = 'collected-below';
 
 /**
  * All logs, their writers, and what was seen of each. Changes are stored once per transaction (`flush`), together with
@@ -38,7 +38,7 @@ export class Origins {
   /** Logs whose `collectedSeq` has risen since it was last stored. */
   readonly #marked = new Set<Origin>();
   #collectedBelow: number;
-  #markedBelow: number;
+  #storedBelow: number;
   #own: Origin;
   #headSeq: number;
   #refMax = 0;
@@ -61,9 +61,7 @@ export class Origins {
     this.#own = this.#byId.get(own) ?? this.#addNew(own, nodeId);
     this.#headSeq = Math.max(store.headSeq(this.#own.ref), headOf(this.#own.seen));
     this.#collectedBelow = Number(store.getMeta(collectedName) ?? 0);
-    this.#markedBelow = Number(store.getMeta(markedName) ?? 0);
-    if (this.#markedBelow === this.#collectedBelow) return;
-    for (const origin of this.all()) this.markCollected(origin, headOf(this.seenOf(origin)));
+    this.#storedBelow = this.#collectedBelow;
   }
 
   /** See `ReplicatedLog.collectedBelow`. */
@@ -205,7 +203,7 @@ export class Origins {
 
   /** Stores what changed. To be called inside the transaction that wrote the rows. */
   flush(): void {
-    if (this.#marked.size > 0 || this.#markedBelow !== this.#collectedBelow) this.#writeMarks();
+    if (this.#marked.size > 0 || this.#storedBelow !== this.#collectedBelow) this.#writeMarks();
     if (this.#changed.size === 0) return;
     for (const origin of this.#changed) this.#write(origin);
     this.#changed.clear();
@@ -215,8 +213,8 @@ export class Origins {
     for (const { ref, collectedSeq } of this.#marked)
       this.#store.setMeta(`collected-seq:${ref}`, String(collectedSeq));
     this.#marked.clear();
-    this.#markedBelow = this.#collectedBelow;
-    for (const name of [collectedName, markedName]) this.#store.setMeta(name, String(this.#collectedBelow));
+    this.#storedBelow = this.#collectedBelow;
+    this.#store.setMeta(collectedName, String(this.#collectedBelow));
   }
 
   #write(origin: Origin): void {

@@ -30,7 +30,6 @@ import { decide, decideInSteps, highestOfKeys } from './decide.ts';
 import { GroupWriter } from '../groups/group-writer.ts';
 import type { MergeCounts } from './set-aside-records.ts';
 import { Merging } from './merging.ts';
-import { Quarantine } from './quarantine.ts';
 import { ownershipRefusal } from './ownership.ts';
 import { readEntries, readPage } from './log-reader.ts';
 import { noteRepaired } from '../startup/damage.ts';
@@ -71,7 +70,6 @@ export class Replica implements ReplicatedLog {
   readonly #merging: Merging;
   readonly nodeId: string;
   readonly unneededLogs: UnneededLogs;
-  readonly quarantine: Quarantine;
 
   constructor(options: ReplicaOptions) {
     this.#store = options.store;
@@ -79,7 +77,6 @@ export class Replica implements ReplicatedLog {
     this.#core = new ReplicaCore(options);
     this.#merging = new Merging(this.#core);
     this.unneededLogs = new UnneededLogs(this.#core);
-    this.quarantine = new Quarantine(this.#core);
   }
 
   get view(): ReadView {

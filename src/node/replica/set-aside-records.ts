@@ -1,7 +1,6 @@
 import type { ReplicatedRecord } from '../../crdt/log-entry.ts';
 import { compareVersions } from '../../crdt/version.ts';
 import { isReplicated, Kind } from '../../state/kinds.ts';
-import { hasSeveralWriters } from '../../state/shared-registers.ts';
 import { quarantineRowsMax, type Row, type SetAside, type SetAsideTable } from '../../state/store.ts';
 import type { WriterStanding, Zone } from '../../state/zones/zones.ts';
 import type { Origin } from './origins.ts';
@@ -18,9 +17,6 @@ import { getKv } from '../../state/kv/kv.ts';
  * - `stranger`: its writer never owned the register at that term.
  */
 export type QuarantineReason = 'malformed' | 'beside-malformed' | 'forked' | 'stranger';
-
-/** How `forked` is stored for a register with several writers. Under the plain reason, earlier releases have stored ties too. */
-export const forkOfOneWriter = 'forked-by-one-writer';
 
 /**
  * Why a record is among the conflicts. Stored.
@@ -61,7 +57,7 @@ export function newCounts(): MergeCounts {
 /** The table for a record that is set aside, the reason and, for a conflict, its zone and that zone's term. */
 interface Place {
   readonly table: SetAsideTable;
-  readonly why: QuarantineReason | typeof forkOfOneWriter | ConflictReason;
+  readonly why: QuarantineReason | ConflictReason;
   readonly zone: string;
   readonly zoneTerm: number;
 }
@@ -123,9 +119,7 @@ export class SetAsideRecords {
     record: ReplicatedRecord,
     nowUs: number,
   ): void {
-    const stored = why === 'forked' && hasSeveralWriters(record) ? forkOfOneWriter : why;
-    if (!this.#keep({ table: 'quarantine', why: stored, zone: '', zoneTerm: 0 }, origin, seq, record, nowUs))
-      return;
+    if (!this.#keep({ table: 'quarantine', why, zone: '', zoneTerm: 0 }, origin, seq, record, nowUs)) return;
     if (why === 'malformed') this.#counts.malformed += 1;
     if (why === 'forked') this.#counts.forked += 1;
     if (why === 'stranger') this.#counts.strangers += 1;

@@ -43,7 +43,6 @@ export interface Forward {
   readonly author?: Author;
   /**
    * With a command that takes locks: the gateways that have stored its intents. The owner asks all others (`IntentRequests`).
-   * Senders before 0.8 leave it out, and have visited every gateway that they know to renew one of the sessions.
    */
   readonly intentsAt?: readonly string[];
 }
@@ -94,7 +93,7 @@ export interface ConfirmReply {
   /** The terms under which it owns the zones, in the order of the request; empty when it refused. */
   readonly terms: readonly number[];
   readonly position: LogPosition;
-  /** See `lockDigest`. Releases before 0.9 leave it out. */
+  /** See `lockDigest`. */
   readonly digest?: number;
 }
 

@@ -33,7 +33,7 @@ export function lostDots(store: Store): readonly Dot[] | undefined {
 export function lostRowsTest(store: Store): (row: DottedRecord) => boolean {
   const keys = new Set(lostKeys(store));
   const dots = new Set(lostDots(store)?.map(({ origin, seq }) => `${origin} ${seq}`));
-  // Releases before 0.5 noted no keys.
+  // Damage that a release before 0.5 has noted has no keys.
   return (row) =>
     keys.has(nameOf(row)) || ((row.beside === 0 || keys.size === 0) && dots.has(`${row.origin} ${row.seq}`));
 }

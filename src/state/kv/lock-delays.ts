@@ -11,13 +11,11 @@ export const lockDelayMsMax = 60_000;
 const groupSweepMsMin = 1000;
 
 /** All times in milliseconds. */
-interface LockDelay {
-  /** The end by the wall clock. Only earlier versions read it. */
-  readonly untilMs: number;
-  /** The whole delay. Earlier versions did not write it. */
-  readonly delayMs?: number;
+export interface LockDelay {
+  /** The whole delay. */
+  readonly delayMs: number;
   /** The end on the monotonic clock of the process that wrote it. */
-  readonly endMs?: number;
+  readonly endMs: number;
 }
 
 /**
@@ -26,7 +24,7 @@ interface LockDelay {
  */
 export function startLockDelay(scope: WriteScope, key: string, delayMs: number): void {
   if (delayMs <= 0) return;
-  const value: LockDelay = { untilMs: scope.nowMs + delayMs, delayMs, endMs: scope.monoMs + delayMs };
+  const value: LockDelay = { delayMs, endMs: scope.monoMs + delayMs };
   if (scope.groupId === undefined) scope.put(Kind.lockDelay, key, encodeValue(value));
   else scope.put(Kind.groupLockDelay, scope.groupId + key, encodeValue(value));
 }
@@ -87,7 +85,7 @@ function groupRows({ view, groupId }: WriteScope, prefix: string): readonly Row[
  */
 function leftMs({ monoMs, start }: WriteScope, row: Row | undefined): number {
   if (!row?.value) return 0;
-  const { delayMs = lockDelayMsMax, endMs } = decodeValue<LockDelay>(row.value);
-  const isOfThisProcess = endMs !== undefined && row.modifyIndex > start.index;
+  const { delayMs, endMs } = decodeValue<LockDelay>(row.value);
+  const isOfThisProcess = row.modifyIndex > start.index;
   return Math.max(0, (isOfThisProcess ? endMs : start.monoMs + delayMs) - monoMs);
 }

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { callerWith } from '../../../compat/acl/access-control.ts';
-import { authorizerOf, describedAuthorizer, type Authorizer } from '../../../compat/acl/authorizer.ts';
+import { authorizerOf, type Authorizer } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
 import { hostAuthorizer, hostRights } from '../../../compat/light/host-rights.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -11,8 +11,6 @@ function rightsOf(text: string, defaultPolicy: 'allow' | 'deny' = 'allow'): Auth
   if (!rules.ok) throw new Error(rules.error);
   return authorizerOf([rules.value], defaultPolicy);
 }
-
-const host = { node: 'h', needsNames: false };
 
 test('a rule for half a UTF-8 character covers every name that begins with that byte', () => {
   const rights = rightsOf(String.raw`key_prefix "a\xc3" { policy = "deny" }`);
@@ -25,7 +23,7 @@ test('a rule for half a UTF-8 character covers every name that begins with that 
   expect(rights.allowsKeyTree('a')).toBe(false);
 });
 
-test('a light agent gets the verdicts of the gateway, and an unattached agent of release 0.3 never more', () => {
+test('a light agent gets the verdicts of the gateway', () => {
   const name = fc.constantFrom('', 'a', 'ab', 'abc', 'é', 'éa', 'b');
   const rule = fc.tuple(
     fc.constantFrom('service', 'service_prefix'),
@@ -41,12 +39,9 @@ test('a light agent gets the verdicts of the gateway, and an unattached agent of
         rules.map(([block, of, level]) => `${block} "${of}" { policy = "${level}" }`).join('\n'),
         policy,
       );
-      const told = hostRights(callerWith(rights, 'accessor'), host, 0);
+      const told = hostRights(callerWith(rights, 'accessor'), 0);
       const isAllowed = rights.allows('service', asked, 'write');
       expect(must(hostAuthorizer(told)).allows('service', asked, 'write')).toBe(isAllowed);
-      expect(
-        describedAuthorizer(must(told.rights ?? undefined)).allows('service', asked, 'write') && !isAllowed,
-      ).toBe(false);
     },
   );
   fc.assert(property, { seed: 47 });
@@ -54,7 +49,7 @@ test('a light agent gets the verdicts of the gateway, and an unattached agent of
 
 test('the response names no key or service of the rules, and tells when the token expires', () => {
   const rights = rightsOf('key "payroll" { policy = "deny" } service "payroll" { policy = "deny" }');
-  const told = hostRights(callerWith(rights, 'accessor', 5000), host, 1000);
+  const told = hostRights(callerWith(rights, 'accessor', 5000), 1000);
   expect(JSON.stringify(told)).not.toContain('payroll');
   expect(told.expiresInMs).toBe(4000);
 });

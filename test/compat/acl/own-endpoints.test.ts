@@ -316,7 +316,7 @@ describe('with ACLs of its own', () => {
         token,
         state: stateWith(token),
         missedMs: 3_600_000,
-        readsDigests: true,
+        home: '',
       });
     const published = async (): Promise<string> =>
       (await client.get(`/v1/catalog/node/${name}`)).text +
@@ -347,8 +347,17 @@ describe('with ACLs of its own', () => {
       await client.ask('DELETE', `/v1/acl/token/${AccessorID}`);
       const before = await published();
       const heartbeat = (token: string, state: object) =>
-        client.json(`${base}agents/heartbeat`, { id, token, state });
-      const changed = { node: { ...node, meta: { rack: 'b' } }, services: [], checks: [] };
+        client.json(`${base}agents/heartbeat`, {
+          id,
+          token,
+          changes: { removedServices: [], removedChecks: [], ...state },
+        });
+      const changed = {
+        node: { ...node, meta: { rack: 'b' } },
+        services: [],
+        checks: [],
+        removedServices: [service.id],
+      };
       for (const token of [SecretID ?? '', without('node:write'), expired, ''])
         expect(await heartbeat(token, changed)).toMatchObject({
           kind: 'attached',

@@ -95,7 +95,7 @@ describe('a gateway with a heap of 256 MiB and a light agent with 128 MiB', () =
   });
 
   test('go on when many large bodies come at once without a token', async () => {
-    const body = JSON.stringify({ id: '', token: 't'.repeat(4_000_000), state: {} });
+    const body = JSON.stringify({ id: '', token: 't'.repeat(4_000_000), changes: {} });
     const answers = await Promise.all(
       Array.from({ length: 80 }, () => gateway.put('/v1/grapevine/agents/heartbeat', body)),
     );

@@ -16,7 +16,7 @@ const stateWith = (count: number, output: string, status = 'passing'): HostState
 
 test('a change sends only the entries that differ, by value or by token', () => {
   const [sent, state] = [new SentState(), stateWith(1000, 'OK')];
-  sent.whole(state, false);
+  sent.whole(state);
   const changed = [...stateWith(1, 'OK', 'critical').checks, { ...must(state.checks[1]), token: 'new' }];
   expect(sent.changes({ ...state, checks: [...changed, ...state.checks.slice(3)] })).toEqual({
     node: state.node,
@@ -35,9 +35,8 @@ test.each([
   'with %i outputs of %i characters all statuses go at once, and the outputs follow',
   (count, length, character) => {
     const [sent, state] = [new SentState(), stateWith(count, character.repeat(length))];
-    expect(jsonBytes(sent.whole(state, true))).toBeLessThan(protocolBytesMax);
-    expect(sent.hasDeferred).toBe(false);
-    let held = sent.whole(state, false);
+    let held = sent.whole(state);
+    expect(jsonBytes(held)).toBeLessThan(protocolBytesMax);
     expect(held.checks).toHaveLength(count);
     const failed = stateWith(count, character.repeat(length), 'critical');
     for (let requests = 0; sent.hasDeferred; requests++) {

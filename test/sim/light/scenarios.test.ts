@@ -271,7 +271,7 @@ test('a deregistered service stays away while its own token is refused, and the 
 test('a secret that is ended while its host attaches does not come back', async () => {
   const world = await worldWith(1, 0);
   const [host, { attachments }] = [world.addHost(0), world.agentsOf(world.gateway(0))];
-  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0 };
+  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0, home: '' };
   const first = attachments.attach({ ...request, generation: 1, secret: '' });
   await world.pass(1000);
   const { secret } = (await first) as { secret: string };
@@ -288,7 +288,7 @@ test('while its token is being resolved, a secret neither registers a service ag
   const [host, gateway] = [world.addHost(0), world.gateway(0)];
   const { attachments } = world.agentsOf(gateway);
   host.set('web', 'passing');
-  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0 };
+  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0, home: '' };
   const first = attachments.attach({ ...request, generation: 1, secret: '' });
   await world.pass(1000);
   const { secret } = (await first) as { secret: string };
@@ -307,7 +307,7 @@ test('a new reconnect timeout applies once the token of a host that attached wit
   const world = await worldWith(1, 0);
   const [host, gateway] = [world.addHost(0), world.gateway(0)];
   const { attachments } = world.agentsOf(gateway);
-  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0 };
+  const request = { datacenter: 'dc1', token: '', state: host.state(), missedMs: 0, home: '' };
   const timeoutMs = () => checkValue(must(attachedHealth(gateway.store, host.name))).reconnect?.ms;
   const first = attachments.attach({ ...request, generation: 1, secret: '', reconnect: { ms: 60_000 } });
   await world.pass(1000);
@@ -319,7 +319,7 @@ test('a new reconnect timeout applies once the token of a host that attached wit
   expect(timeoutMs()).toBe(60_000);
   world.resolve = resolve;
   const { id } = (await second) as { id: string };
-  void attachments.heartbeat({ id, state: host.state() });
+  void attachments.heartbeat({ id, changes: { ...host.state(), removedServices: [], removedChecks: [] } });
   await world.pass(1000);
   expect(timeoutMs()).toBe(900_000);
 });

@@ -148,7 +148,7 @@ export class World {
         });
         const { region } = port.self('lan').facts;
         const others = [...new Set(named.map(({ facts }) => facts.region))].filter((each) => each !== region);
-        return { ...peersOf(region), ...(named.length > 0 && { others: others.map(peersOf) }) };
+        return { ...peersOf(region), others: others.map(peersOf) };
       },
       ...fleetProbes(machine.replica, loop, port),
       ownsCatalog: () => port.ownsCatalog(),

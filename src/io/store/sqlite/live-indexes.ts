@@ -1,7 +1,7 @@
 import { Kind } from '../../../state/kinds.ts';
 
 // Partial indexes that let reads pass the tombstones of sessions and their like, and passing checks. They belong to no version
-// of the schema: earlier releases keep them up to date without knowing them, and a database without them, such as an archive, is
+// of the schema, and a database without them, such as an archive, is
 // only slower.
 
 interface LiveIndex {
@@ -52,7 +52,7 @@ export const createLiveIndexesSql = Object.entries(indexes)
     ([name, index]) =>
       `CREATE INDEX IF NOT EXISTS ${name} ON registers (${index.columns}) WHERE ${whereOf(index)};`,
   )
-  // Release 0.8 has this one in place of `suspect_or_session_checks`, and creates it again by itself.
+  // A database of release 0.8 has this one in place of `suspect_or_session_checks`.
   .concat(createTombstonesSql, 'DROP INDEX IF EXISTS suspect_checks;')
   .join('\n');
 

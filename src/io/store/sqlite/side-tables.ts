@@ -91,6 +91,11 @@ export class SqliteSideTables {
     this.#prepare(`DELETE FROM ${table} WHERE id = ?`).run(id);
   }
 
+  emptyQuarantine(ever: number): void {
+    this.#prepare('DELETE FROM quarantine').run();
+    this.#prepare("UPDATE sqlite_sequence SET seq = ? WHERE name = 'quarantine'").run(BigInt(ever));
+  }
+
   /** Removes the oldest quarantined records beyond the limits. */
   #trimQuarantine(newest: number): void {
     this.#prepare('DELETE FROM quarantine WHERE id <= ?').run(newest - quarantineRowsMax);

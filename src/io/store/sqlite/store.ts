@@ -390,6 +390,12 @@ export class SqliteStore implements Store {
     this.#sideTables.removeSetAside(table, id);
   }
 
+  /** Removes all quarantined records, and sets how many there ever were. */
+  emptyQuarantine(ever: number): void {
+    this.#beginWrite();
+    this.#sideTables.emptyQuarantine(ever);
+  }
+
   /** Reads all rows, and returns those that do not fit their checksums. */
   damagedRows(): readonly Row[] {
     return damagedRows(this.#db);

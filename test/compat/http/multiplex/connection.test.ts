@@ -36,7 +36,7 @@ const routes: readonly Route[] = [
   ...kvRoutes,
   {
     path: '/v1/grapevine/agents/ready',
-    methods: { GET: () => json({ multiplexes: true }) },
+    methods: { GET: () => json({ commits: true }) },
     common: 'none',
     state: 'same',
   },
