@@ -16,6 +16,7 @@ import {
   sumsName,
   type SnapshotMeta,
 } from './archive-format.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 export interface ReadArchive {
   readonly meta: SnapshotMeta;
@@ -40,15 +41,15 @@ export async function readArchive(
   const stateFile = directory === undefined ? '' : join(directory, stateName);
   const gunzip = createGunzip();
   const tar = extract();
-  try {
-    const unpacked = unpack(tar, found, directory === undefined ? undefined : stateFile, directory);
-    // The first of the two errors is thrown. The other must not be an unhandled rejection.
-    unpacked.catch(() => undefined);
-    await pipeline(Readable.from(archive, { objectMode: false }), gunzip, tar as unknown as PassThrough);
-    await unpacked;
-  } catch (error) {
-    return err(explain(error));
-  }
+  const [piped, unpacked] = await Promise.allSettled([
+    pipeline(Readable.from(archive, { objectMode: false }), gunzip, tar as unknown as PassThrough),
+    unpack(tar, found, directory === undefined ? undefined : stateFile, directory),
+  ]);
+  const errors = [piped, unpacked].flatMap((each) =>
+    each.status === 'rejected' ? [each.reason as unknown] : [],
+  );
+  // The side that fails ends the other one, whose error then tells nothing.
+  if (errors.length > 0) return err(explain(errors.find((error) => !isEndedEarly(error))));
   return check(found, stateFile);
 }
 
@@ -64,31 +65,25 @@ async function unpack(
   directory: string | undefined,
 ): Promise<void> {
   for await (const entry of tar) {
-    const { header } = entry;
+    const { name, size = 0, type } = entry.header;
+    const content = entry as AsyncIterable<Buffer>;
     const hash = createHash('sha256');
-    if (found.sums.has(header.name)) throw new ArchiveError(`${header.name} is twice in the snapshot`);
-    switch (header.name) {
-      case metaName:
-      case sumsName: {
-        const chunks: Buffer[] = [];
-        let bytes = 0;
-        for await (const chunk of entry as AsyncIterable<Buffer>) {
-          bytes += chunk.length;
-          if (bytes > smallFileBytesMax) throw new ArchiveError(`${header.name} is too large`);
-          hash.update(chunk);
-          chunks.push(chunk);
-        }
-        found.texts.set(header.name, Buffer.concat(chunks).toString('utf8'));
-        break;
-      }
-      case stateName:
-        if (directory !== undefined) await requireSpace(directory, header.size ?? 0);
-        await unpackState(entry as AsyncIterable<Buffer>, stateFile, (chunk) => hash.update(chunk));
-        break;
-      default:
-        throw new ArchiveError(`unexpected file "${header.name}" in snapshot`);
+    if (found.sums.has(name)) throw new ArchiveError(`${name} is twice in the snapshot`);
+    if (![metaName, stateName, sumsName].includes(name))
+      throw new ArchiveError(`unexpected file ${JSON.stringify(name.slice(0, 200))} in snapshot`);
+    if (type !== 'file') throw new ArchiveError(`${name} in the snapshot is not a regular file`);
+    if (name === stateName) {
+      if (directory !== undefined) await requireSpace(directory, size);
+      await unpackState(content, stateFile, (chunk) => hash.update(chunk));
+    } else {
+      if (size > smallFileBytesMax) throw new ArchiveError(`${name} is too large`);
+      const chunks = new Chunks();
+      for await (const chunk of content) chunks.push(chunk);
+      const bytes = Buffer.concat(chunks.take());
+      hash.update(bytes);
+      found.texts.set(name, bytes.toString('utf8'));
     }
-    found.sums.set(header.name, hash.digest('hex'));
+    found.sums.set(name, hash.digest('hex'));
   }
 }
 
@@ -133,7 +128,13 @@ function check(found: Found, stateFile: string): Result<ReadArchive, string> {
   return meta.ok ? ok({ meta: meta.value, stateFile }) : meta;
 }
 
+function isEndedEarly(error: unknown): boolean {
+  const { code } = error as NodeJS.ErrnoException;
+  return code === 'ERR_STREAM_PREMATURE_CLOSE' || code === 'STREAM_DESTROYED';
+}
+
 function explain(error: unknown): string {
+  if (error === undefined) return 'failed to read snapshot file: its transfer broke off';
   if (error instanceof ArchiveError) return error.message;
   const { code, message } = error as NodeJS.ErrnoException;
   switch (code) {
