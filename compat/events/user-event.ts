@@ -1,4 +1,4 @@
-import { RE2JS, RE2JSSyntaxException } from 're2js';
+import { compileGoRegexp, newRegexpBudget, type RegexpBudget } from '../filter/go-regexp.ts';
 
 /** A user event: a name and a small payload, delivered to all nodes that its filters match. */
 export interface UserEvent {
@@ -33,24 +33,22 @@ export function eventProblem(event: Omit<UserEvent, 'id' | 'version' | 'lTime'>)
     ['service', event.serviceFilter],
     ['tag', event.tagFilter],
   ] as const;
+  const budget = newRegexpBudget();
   for (const [name, pattern] of filters) {
     // Such a long filter is refused below, because the event is too large.
     if (pattern.length > eventBytesMax) continue;
-    const problem = patternProblem(pattern);
+    const problem = patternProblem(pattern, budget);
     if (problem !== undefined) return `Invalid ${name} filter: ${problem}`;
   }
   return sizeProblem(event);
 }
 
-function patternProblem(pattern: string): string | undefined {
+function patternProblem(pattern: string, budget: RegexpBudget): string | undefined {
   if (pattern === '') return undefined;
-  try {
-    RE2JS.compile(pattern);
-    return undefined;
-  } catch (error) {
-    if (error instanceof RE2JSSyntaxException) return error.message;
-    throw error;
-  }
+  const compiled = compileGoRegexp(pattern, budget);
+  if (compiled.ok) return undefined;
+  const { kind, text } = compiled.error;
+  return kind === 'syntax' ? text : `the regular expression ${text}`;
 }
 
 /** Serf's limit for an event (user_event_size_limit), so that it fits into a gossip packet. */
@@ -86,22 +84,18 @@ function utf8Length(text: string): number {
 /** Whether the filters of an event match this node and, if there is a service filter, one of its services. */
 export function eventReaches(event: UserEvent, place: EventPlace): boolean {
   if (event.version !== 1) return false;
-  if (event.nodeFilter !== '' && !matches(event.nodeFilter, place.nodeName)) return false;
+  if (event.nodeFilter !== '' && !matcher(event.nodeFilter)(place.nodeName)) return false;
   if (event.serviceFilter === '') return true;
+  const [isService, isTag] = [matcher(event.serviceFilter), matcher(event.tagFilter)];
   return place.services.some(
-    ({ service, tags }) =>
-      matches(event.serviceFilter, service) &&
-      (event.tagFilter === '' || tags.some((tag) => matches(event.tagFilter, tag))),
+    ({ service, tags }) => isService(service) && (event.tagFilter === '' || tags.some(isTag)),
   );
 }
 
-function matches(pattern: string, text: string): boolean {
-  try {
-    return RE2JS.compile(pattern).matcher(text).find();
-  } catch {
-    // An invalid pattern matches nothing.
-    return false;
-  }
+/** A pattern that cannot be compiled matches nothing. */
+function matcher(pattern: string): (text: string) => boolean {
+  const compiled = compileGoRegexp(pattern);
+  return (text) => compiled.ok && compiled.value.test(text);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseBoolLiteral, parseGoInteger, quoteGo } from './go-literal.ts';
-import { compileGoRegexp, type RegexpBudget } from './go-regexp.ts';
+import { compileGoRegexp, newRegexpBudget, type RegexpBudget } from './go-regexp.ts';
 import { type Expression, type MatchExpression, parseExpression, tooDeepText } from './parse.ts';
 
 /**
@@ -54,7 +54,7 @@ export function compileFilter(expression: string, shape: FilterShape): Result<Ro
   }
   const parsed = parseExpression(expression);
   if (!parsed.ok) return refuse(parsed.error, parsed.error === tooDeepText ? 400 : 500);
-  const compiled = compile(parsed.value, shape, { instructions: 0, expandedLength: 0 });
+  const compiled = compile(parsed.value, shape, newRegexpBudget());
   return compiled.ok
     ? compiled
     : err({ status: 500, text: prefix + compiled.error, agentChecksText: compiled.error });

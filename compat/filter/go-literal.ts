@@ -99,6 +99,11 @@ export function parseGoInteger(text: string, min: bigint, max: bigint): Result<b
   const digits = signed ? text.replace(/^[+-]/, '') : text;
   const fail = (reason: string): Result<bigint, string> =>
     err(`strconv.${signed ? 'ParseInt' : 'ParseUint'}: parsing ${quoteGo(text)}: ${reason}`);
+  // Converting and quoting a long text would stall.
+  if (text.length > 1024)
+    return err(
+      `strconv.${signed ? 'ParseInt' : 'ParseUint'}: parsing ${quoteGo(text.slice(0, 20))}...: too long`,
+    );
   if (!integer.test(digits)) return fail(invalidSyntax);
   const plain = digits.replaceAll('_', '').replace(/^0[oO]?(?=[0-7])/, '0o');
   const value = text.startsWith('-') ? -BigInt(plain) : BigInt(plain);

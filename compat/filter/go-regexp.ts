@@ -1,16 +1,25 @@
 import { RE2JS, RE2JSSyntaxException } from 're2js';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { regexpCost } from './regexp-cost.ts';
 
 /** What the regular expressions of one client's text may cost together. Consul has no such limit. */
 export interface RegexpBudget {
   /** Matching takes at most this many steps per character. */
   instructions: number;
-  /** Length of the patterns, each multiplied by its repetitions `{n}`: the cost of compiling them. */
+  /** What compiling costs: see `RegexpCost`. */
   expandedLength: number;
+  classSteps: number;
 }
 
-export const regexpInstructionsMax = 2000;
-export const regexpExpandedLengthMax = 500_000;
+export function newRegexpBudget(): RegexpBudget {
+  return { instructions: 0, expandedLength: 0, classSteps: 0 };
+}
+
+const regexpInstructionsMax = 2000;
+const lengthMax = 8192;
+const regexpExpandedLengthMax = 10_000;
+/** Enough for 60 tables such as `\pL`, or for two ranges over all of Unicode that ignore case. */
+const classStepsMax = 300_000;
 
 /** `syntax`: Go's text. `size`: continues a sentence that names the expression. */
 export interface RegexpProblem {
@@ -19,17 +28,15 @@ export interface RegexpProblem {
 }
 
 /** Compiles a regular expression in Go's syntax. What it costs is added to the budget. */
-export function compileGoRegexp(
-  pattern: string,
-  budget: RegexpBudget = { instructions: 0, expandedLength: 0 },
-): Result<RE2JS, RegexpProblem> {
-  budget.expandedLength += pattern.length * expansion(pattern);
-  if (budget.expandedLength > regexpExpandedLengthMax) {
-    return err({
-      kind: 'size',
-      text: 'is too large: its repetitions multiply it beyond what Grapevine compiles',
-    });
-  }
+export function compileGoRegexp(pattern: string, budget = newRegexpBudget()): Result<RE2JS, RegexpProblem> {
+  if (pattern.length > lengthMax) return tooLarge(`it has more than ${lengthMax} characters`);
+  const cost = regexpCost(pattern);
+  budget.expandedLength += cost.expandedLength;
+  budget.classSteps += cost.classSteps;
+  if (budget.expandedLength > regexpExpandedLengthMax)
+    return tooLarge('its repetitions multiply it beyond what Grapevine compiles');
+  if (budget.classSteps > classStepsMax)
+    return tooLarge('it has too many Unicode classes, or too wide ranges that ignore case');
   let regexp: RE2JS;
   try {
     regexp = RE2JS.compile(pattern);
@@ -40,21 +47,9 @@ export function compileGoRegexp(
   }
   budget.instructions += regexp.programSize();
   if (budget.instructions <= regexpInstructionsMax) return ok(regexp);
-  return err({
-    kind: 'size',
-    text: `is too large: ${budget.instructions} instructions so far, more than ${regexpInstructionsMax}`,
-  });
+  return tooLarge(`${budget.instructions} instructions so far, more than ${regexpInstructionsMax}`);
 }
 
-// RE2 itself allows nested repetitions up to a product of 1,000.
-const repetitionMax = 1000;
-
-/** Upper bound for how many times the repetitions `{n}` and `{n,m}` multiply the length of a regular expression. */
-function expansion(pattern: string): number {
-  let times = 1;
-  for (const [, low, high] of pattern.matchAll(/\{(\d+)(?:,(\d*))?\}/g)) {
-    times *= Math.max(1, Number(low), Number(high ?? 0));
-    if (times > repetitionMax) return repetitionMax;
-  }
-  return times;
+function tooLarge(why: string): Result<never, RegexpProblem> {
+  return err({ kind: 'size', text: `is too large: ${why}` });
 }
