@@ -30,8 +30,11 @@ export function isBody(node: HclNode): node is HclBody {
   return typeof node === 'object' && 'items' in node;
 }
 
-const jsonToken =
-  /\s*("[^"\\\n]*(?:\\.[^"\\\n]*)*"|[{}[\]:,]|true|false|null|-?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?|$)/y;
+/** Of a string, it matches only the opening quote. */
+const jsonToken = /\s*("|[{}[\]:,]|true|false|null|-?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?|$)/y;
+
+/** Each level of nesting copies the labels of all items below it. A rule needs up to about ten. */
+const labelsMax = 1_000_000;
 
 /** As in Consul, a comma may precede `}`, and any other token than a comma after a value closes its object. */
 class JsonParser {
@@ -40,6 +43,7 @@ class JsonParser {
   #depth = 0;
   /** Where the token that was read last starts. */
   #start = 0;
+  #labels = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -60,9 +64,25 @@ class JsonParser {
       const key = { kind: 'string', text: unquote(token), at: this.#start } as const;
       if (this.#next() !== ':') this.#fail('a colon');
       const value = this.#value(this.#next());
-      for (const item of flattened({ keys: [key], isAssigned: false, value })) items.push(item);
+      this.#flatten([key], value, items);
     } while (this.#next() === ',');
-    return { items };
+    return { items: items.slice() };
+  }
+
+  /** Turns `"key": [{"a": {…}}, {"b": {…}}]` into the items of `key "a" {…} key "b" {…}`, and adds them. */
+  #flatten(keys: HclItem['keys'], value: HclNode, items: HclItem[]): void {
+    this.#labels += keys.length;
+    if (this.#labels > labelsMax) throw new SyntaxError(`more than ${labelsMax} labels`);
+    if (
+      typeof value === 'object' &&
+      isBody(value) &&
+      value.items.length > 0 &&
+      value.items.every((each) => isBody(each.value))
+    ) {
+      for (const each of value.items) this.#flatten(keys.concat(each.keys), each.value, items);
+    } else if (typeof value === 'object' && !isBody(value) && value.length > 0 && value.every(isBody)) {
+      for (const each of value) this.#flatten(keys, each, items);
+    } else items.push({ keys, isAssigned: false, value });
   }
 
   #value(token: string): HclNode {
@@ -91,8 +111,14 @@ class JsonParser {
     this.#start = this.#at;
     jsonToken.lastIndex = this.#at;
     const token = jsonToken.exec(this.#text)?.[1] ?? this.#fail('JSON');
-    this.#at = jsonToken.lastIndex;
-    return token;
+    const from = jsonToken.lastIndex;
+    this.#at = from;
+    if (token !== '"') return token;
+    for (let char = this.#text[this.#at++]; char !== '"'; char = this.#text[this.#at++]) {
+      if (char === '\\') char = this.#text[this.#at++];
+      if (char === undefined || char === '\n') this.#fail('JSON');
+    }
+    return this.#text.slice(from - 1, this.#at);
   }
 
   #fail(expected: string): never {
@@ -100,17 +126,9 @@ class JsonParser {
   }
 }
 
-/** Turns `"key": [{"a": {…}}, {"b": {…}}]` into the items of `key "a" {…} key "b" {…}`. */
-function flattened(item: HclItem): readonly HclItem[] {
-  const { keys, value } = item;
-  if (typeof value !== 'object') return [item];
-  const inner = isBody(value) ? value.items : value.map((each) => ({ keys: [], value: each }));
-  if (inner.length === 0 || !inner.every((each) => isBody(each.value))) return [item];
-  return inner.flatMap((each) => flattened({ ...item, keys: [...keys, ...each.keys], value: each.value }));
-}
-
 /** Consul accepts the escapes of HCL, such as `\x2f`, in JSON too. */
 function unquote(token: string): string {
+  if (!token.includes('\\') && !token.includes('${')) return token.slice(1, -1);
   const asHcl = parseHclTree(`text = ${token}`);
   const text = asHcl.ok && !token.includes('${') ? asHcl.value.items[0]?.value : undefined;
   return typeof text === 'string' ? text : (JSON.parse(token) as string);

@@ -1,6 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { placeIn, type HclBody, type HclItem, type HclNode } from '../config/hcl.ts';
+import type { HclBody, HclItem, HclNode } from '../config/hcl.ts';
 import { isBody, parsePolicySyntax } from './policy-syntax.ts';
+import { placeIn } from '../../src/kernel/place-in.ts';
 
 /** What a rule grants. Each level has all that the ones before it have; `list` exists for keys only. */
 export const levels = ['deny', 'read', 'list', 'write'] as const;
@@ -65,9 +66,15 @@ export function readPolicy(text: string): Result<PolicyReading, string> {
 /** Room for about 70,000 rules. */
 const policyLengthMax = 4 * 1024 * 1024;
 
+/** Undefined: the text is short enough to be parsed. */
+export function lengthProblem(text: string): string | undefined {
+  return text.length > policyLengthMax ? 'the text is longer than 4 MiB' : undefined;
+}
+
 /** The rules of a policy that is being written. The error is why Consul would refuse it. */
 export function parseRules(text: string): Result<Rules, string> {
-  if (text.length > policyLengthMax) return err(unparsable('the text is longer than 4 MiB'));
+  const tooLong = lengthProblem(text);
+  if (tooLong !== undefined) return err(unparsable(tooLong));
   const read = readPolicy(text);
   if (!read.ok) return read;
   const [refusal] = read.value.refusals;
@@ -120,8 +127,7 @@ class Reader {
   constructor(text: string, body: HclBody) {
     this.#body = body;
     this.refusals = [];
-    // Finding the line of each repeated attribute reads the whole text.
-    for (const refusal of repeatedAttributes(text, body)) if (this.refusals.push(refusal) === 10) break;
+    addRepeatedAttributes(text, body, this.refusals);
     this.#hasRepeats = this.refusals.length > 0;
   }
 
@@ -132,7 +138,7 @@ class Reader {
     for (const resource of plainResources) {
       const given = this.#text(items, resource);
       if (given === '') continue;
-      const level = this.#level(given, false, `Invalid ${resource} policy: ${JSON.stringify(given)}`);
+      const level = this.#level(given, false, () => `Invalid ${resource} policy: ${JSON.stringify(given)}`);
       if (level === 'deny' || level === given) plain.set(resource, level);
       else this.remarks.push(`${resource} = "${given}" is ignored, because the level is not in lower case`);
     }
@@ -142,7 +148,8 @@ class Reader {
   #namedRules(item: HclItem): readonly NamedRule[] {
     const block = wordOf(item);
     const isPrefix = block.endsWith('_prefix');
-    const resource = namedResources.find((each) => block === (isPrefix ? `${each}_prefix` : each));
+    const word = isPrefix ? block.slice(0, -'_prefix'.length) : block;
+    const resource = namedResources.find((each) => each === word);
     if (resource === undefined) {
       if (!plainResources.some((each) => each === block)) this.#ignored(item);
       return [];
@@ -165,7 +172,7 @@ class Reader {
       `Invalid ${block} ${what}: ${JSON.stringify(given)} for ${JSON.stringify(name)}`;
 
     const given = this.#text(fields, 'policy');
-    const level = this.#level(given, resource === 'key', invalid('policy', given));
+    const level = this.#level(given, resource === 'key', () => invalid('policy', given));
     if (given !== level && given.toLowerCase() === level) {
       this.remarks.push(
         `${block} "${name}" has "${given}", which Consul overrides by any rule for that name in lower case`,
@@ -175,7 +182,7 @@ class Reader {
 
     const more = resource === 'service' ? this.#text(fields, 'intentions') : '';
     if (more === '') return rule;
-    const intentions = this.#level(more, false, invalid('intentions policy', more));
+    const intentions = this.#level(more, false, () => invalid('intentions policy', more));
     return intentions === 'deny' || intentions === more ? { ...rule, intentions } : rule;
   }
 
@@ -189,16 +196,16 @@ class Reader {
         return 'deny';
       });
     if (this.#hasRepeats) return values.filter(Boolean).toSorted((a, b) => rank(a) - rank(b))[0] ?? '';
-    if (new Set(values).size > 1)
+    if (values.some((value) => value !== values[0]))
       this.remarks.push(`${field} is set more than once, and only the last value counts`);
     return values.at(-1) ?? '';
   }
 
   /** An invalid level denies. */
-  #level(given: string, mayList: boolean, refusal: string): Level {
+  #level(given: string, mayList: boolean, refusal: () => string): Level {
     const level = levels[rank(given)];
     if (level !== undefined && (mayList || level !== 'list')) return level;
-    this.refusals.push(refusal);
+    this.refusals.push(refusal());
     return 'deny';
   }
 
@@ -209,12 +216,14 @@ class Reader {
 
 /** -1 for what is no level. */
 function rank(given: string): number {
-  return levels.findIndex((each) => each === given.toLowerCase());
+  return levels.indexOf(given.toLowerCase() as Level);
 }
 
 /** The first key of an item. Go compares it without case, and takes the long s for an s. */
 function wordOf({ keys }: HclItem): string {
-  return (keys[0]?.text ?? '').toLowerCase().replaceAll('\u017F', 's');
+  const word = (keys[0]?.text ?? '').toLowerCase();
+  // No known word is longer.
+  return word.length <= 20 && word.includes('\u017F') ? word.replaceAll('\u017F', 's') : word;
 }
 
 /** The rules of `key "a" {…}` or `key { "a" {…} }`, each with its name as the first key. Undefined for other forms. */
@@ -232,22 +241,26 @@ function fieldsOf(item: HclItem): readonly HclItem[] {
   return isBody(value) ? value.items : [item];
 }
 
-/** Consul's refusal for each `name = …` that repeats one in its block, letter for letter. */
-function* repeatedAttributes(text: string, node: HclNode): Generator<string> {
+/** Finding the line of a repeated attribute reads the whole text. */
+const repeatsMax = 3;
+
+/** Adds Consul's refusal for the first few `name = …` that repeat one in their block, letter for letter. */
+function addRepeatedAttributes(text: string, node: HclNode, refusals: string[]): void {
   if (typeof node !== 'object') return;
   if (!isBody(node)) {
-    for (const each of node) yield* repeatedAttributes(text, each);
+    for (const each of node) addRepeatedAttributes(text, each, refusals);
     return;
   }
-  const seen = new Set<string>();
+  const seen = node.items.length > 1 ? new Set<string>() : undefined;
   for (const { keys, isAssigned, value } of node.items) {
-    yield* repeatedAttributes(text, value);
+    addRepeatedAttributes(text, value, refusals);
+    if (refusals.length >= repeatsMax) return;
     const [key] = keys;
-    if (!isAssigned || key === undefined) continue;
+    if (!isAssigned || key === undefined || seen === undefined) continue;
     const spelling = key.kind === 'string' ? JSON.stringify(key.text) : key.text;
     if (seen.has(spelling)) {
       const argument = `The argument ${JSON.stringify(spelling)} at ${placeIn(text, key.at)}`;
-      yield unparsable(`${argument} was already set. Each argument can only be defined once`);
+      refusals.push(unparsable(`${argument} was already set. Each argument can only be defined once`));
     }
     seen.add(spelling);
   }

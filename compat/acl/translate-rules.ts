@@ -1,7 +1,8 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { parseHcl } from '../config/hcl.ts';
+import { HclScanner } from '../config/hcl-tokens.ts';
+import { parseHclTree } from '../config/hcl.ts';
+import { lengthProblem } from './rules.ts';
 
-const words = /"(?:[^"\\]|\\.)*"|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\/|[{}=,[\]]|[^\s{}=,[\]"#]+/g;
 /** Of Consul's first ACLs, where a rule for a name stood for all that begin so. */
 const prefixed = new Set(['agent', 'event', 'key', 'node', 'query', 'service', 'session']);
 
@@ -10,7 +11,8 @@ const prefixed = new Set(['agent', 'event', 'key', 'node', 'query', 'service', '
  * does it: two spaces, a blank line between blocks, comments kept.
  */
 export function translateRules(text: string): Result<string, string> {
-  const parsed = parseHcl(text);
+  const tooLong = lengthProblem(text);
+  const parsed = tooLong === undefined ? parseHclTree(text) : err(tooLong);
   if (!parsed.ok) return err(`Failed to parse rules: ${parsed.error}`);
   const lines: string[] = [];
   let line: string[] = [];
@@ -19,28 +21,36 @@ export function translateRules(text: string): Result<string, string> {
     if (line.length > 0) lines.push('  '.repeat(depth) + line.join(' '));
     line = [];
   };
-  const tokens = text.match(words) ?? [];
-  for (const [i, token] of tokens.entries()) {
-    const isComment = /^(?:#|\/\/|\/\*)/.test(token);
-    const startsBlock = depth === 0 && line.length === 0 && lines.length > 0;
-    if (startsBlock && !/^(?:#|\/\/|\/\*)/.test(lines.at(-1) ?? '')) lines.push('');
-    if (isComment) {
-      end();
-      lines.push('  '.repeat(depth) + token.trimEnd());
-    } else if (token === '{') {
-      line.push(token);
+  let isAfterComment = false;
+  const begin = (): void => {
+    if (depth === 0 && line.length === 0 && lines.length > 0 && !isAfterComment) lines.push('');
+  };
+  const scanner = new HclScanner(text, (comment) => {
+    begin();
+    end();
+    lines.push('  '.repeat(depth) + comment.trimEnd());
+    isAfterComment = true;
+  });
+  for (
+    let token = scanner.next(), before = token;
+    token.kind !== 'end';
+    before = token, token = scanner.next()
+  ) {
+    begin();
+    isAfterComment = false;
+    if (token.kind === '{') {
+      line.push('{');
       end();
       depth += 1;
-    } else if (token === '}') {
+    } else if (token.kind === '}') {
       end();
       depth -= 1;
       lines.push(`${'  '.repeat(depth)}}`);
-    } else if (token !== ',') {
-      const name = token.replaceAll('"', '');
-      const isKind = depth === 0 && line.length === 0 && prefixed.has(name);
-      line.push(isKind ? `${name}_prefix` : token);
+    } else if (token.kind !== ',') {
+      const isKind = depth === 0 && line.length === 0 && prefixed.has(token.text);
+      line.push(isKind ? `${token.text}_prefix` : text.slice(token.at, scanner.end));
       // A value ends its line.
-      if (tokens[i - 1] === '=') end();
+      if (before.kind === '=') end();
     }
   }
   end();

@@ -19,7 +19,6 @@ export class HclSyntaxError extends Error {
   }
 }
 
-const blank = /[ \t\r\n]+|#[^\n]*|\/\/[^\n]*|\/\*[\s\S]*?\*\//y;
 const name = /[\p{L}_][\p{L}\p{N}_.-]*/uy;
 const number = /-?(?:0[xX][\da-fA-F]+|\d+(?:\.\d+)?(?:[eE][+-]?\d+)?)/y;
 const heredocStart = /<<(-?)([\p{L}\p{N}_]+)\r?\n/uy;
@@ -27,54 +26,81 @@ const punctuation = '{}[]=,';
 /** Each token takes about 60 bytes of memory. A rule of a policy has seven. */
 const tokensMax = 500_000;
 
-/**
- * Splits a file into tokens, of which the last is `end`.
- *
- * @throws HclSyntaxError
- */
-export function tokenizeHcl(source: string): readonly HclToken[] {
-  const tokens: HclToken[] = [];
-  let at = 0;
+/** Reads a file token by token. */
+export class HclScanner {
+  readonly #source: string;
+  readonly #onComment: ((comment: string) => void) | undefined;
+  #at = 0;
+  #tokens = 0;
 
-  const push = (kind: HclToken['kind'], text: string, start: number): void => {
-    if (tokens.push({ kind, text, at: start }) > tokensMax) fail(start, `more than ${tokensMax} tokens`);
-  };
+  constructor(source: string, onComment?: (comment: string) => void) {
+    this.#source = source;
+    this.#onComment = onComment;
+  }
 
-  for (;;) {
-    at += match(blank, source, at)?.length ?? 0;
-    if (match(blank, source, at) !== undefined) continue;
-    const start = at;
+  /** The offset after the token that was read last. */
+  get end(): number {
+    return this.#at;
+  }
+
+  /**
+   * The last token, `end`, may be read repeatedly.
+   *
+   * @throws HclSyntaxError
+   */
+  next(): HclToken {
+    const source = this.#source;
+    const at = this.#skipBlanks();
     const char = source[at];
-    if (char === undefined) {
-      push('end', '', start);
-      return tokens;
+    if (char === undefined) return this.#token('end', '', at, at);
+    if (++this.#tokens >= tokensMax) fail(at, `more than ${tokensMax} tokens`);
+    if (punctuation.includes(char)) return this.#token(char as HclToken['kind'], char, at, at + 1);
+    if (char === '"' || char === '<') {
+      const { text, end } = char === '"' ? readString(source, at) : readHeredoc(source, at);
+      return this.#token('string', text, at, end);
     }
-    if (punctuation.includes(char)) {
-      push(char as HclToken['kind'], char, start);
-      at++;
-    } else if (char === '"') {
-      const string = readString(source, at);
-      push('string', string.text, start);
-      at = string.end;
-    } else if (char === '<') {
-      const heredoc = readHeredoc(source, at);
-      push('string', heredoc.text, start);
-      at = heredoc.end;
-    } else {
-      const word = match(name, source, at);
-      const digits = word === undefined ? match(number, source, at) : undefined;
-      if (word !== undefined) push('name', word, start);
-      else if (digits !== undefined) push('number', decimalText(digits), start);
-      else if (char === '/') fail(at + 1, "expected '/' for comment");
-      else fail(at, 'illegal char');
-      at += (word ?? digits ?? '').length;
+    const word = match(name, source, at);
+    if (word !== undefined) return this.#token('name', word, at, at + word.length);
+    const digits = match(number, source, at);
+    if (digits !== undefined) return this.#token('number', decimalText(digits), at, at + digits.length);
+    return char === '/' ? fail(at + 1, "expected '/' for comment") : fail(at, 'illegal char');
+  }
+
+  #token(kind: HclToken['kind'], text: string, at: number, end: number): HclToken {
+    this.#at = end;
+    return { kind, text, at };
+  }
+
+  /** Returns the offset after spaces and comments. */
+  #skipBlanks(): number {
+    const source = this.#source;
+    for (let at = this.#at; ;) {
+      const char = source[at];
+      if (char === ' ' || char === '\n' || char === '\t' || char === '\r') {
+        at += 1;
+        continue;
+      }
+      let end: number;
+      if (char === '#' || (char === '/' && source[at + 1] === '/')) end = endOfLine(source, at);
+      else if (char === '/' && source[at + 1] === '*') {
+        const closing = source.indexOf('*/', at + 2);
+        if (closing === -1) return at;
+        end = closing + 2;
+      } else return at;
+      this.#onComment?.(source.slice(at, end));
+      at = end;
     }
   }
 }
 
+function endOfLine(source: string, at: number): number {
+  const newline = source.indexOf('\n', at);
+  return newline === -1 ? source.length : newline;
+}
+
 function match(pattern: RegExp, source: string, at: number): string | undefined {
   pattern.lastIndex = at;
-  return pattern.exec(source)?.[0];
+  return pattern.test(source) ? source.slice(at, pattern.lastIndex) : undefined;
 }
 
 /** Converts hexadecimal and octal numbers to decimal. As in C, a leading zero means octal. */
@@ -97,37 +123,46 @@ const escapes: Readonly<Record<string, string>> = {
   '\\': '\\',
   '"': '"',
 };
-const ordinary = /[^"\\${}\n]+/y;
 const codePoint = /\\(?:u[\da-fA-F]{4}|U[\da-fA-F]{8})/y;
 /** As in Go, these escapes are bytes of UTF-8: `\xc3\xa9` is one character. */
 const bytes = /(?:\\(?:x[\da-fA-F]{2}|[0-3][0-7]{2})){1,4096}/y;
 
 /** Reads a string in double quotes. As in Consul, text inside `${…}` is kept unchanged, even quotes. */
 function readString(source: string, start: number): { readonly text: string; readonly end: number } {
-  let text = '';
+  let parts: LongText | undefined;
   let depth = 0;
-  let at = start + 1;
-  for (;;) {
+  /** The text from here on is not in `parts` yet. */
+  let from = start + 1;
+  for (let at = from; ;) {
     const char = source[at];
     if (char === undefined || (char === '\n' && depth === 0)) fail(at, 'literal not terminated');
-    if (depth === 0 && char === '"') return { text, end: at + 1 };
-    if (char === '$' && source[at + 1] === '{') {
-      depth++;
-      text += '${';
-      at += 2;
+    if (depth === 0 && char === '"')
+      return { text: (parts?.text() ?? '') + source.slice(from, at), end: at + 1 };
+    if (depth === 0 && char === '\\') {
+      const escape = readEscape(source, at);
+      (parts ??= new LongText()).add(source.slice(from, at) + escape.text);
+      from = at += escape.length;
       continue;
     }
-    if (depth > 0 && char === '{') depth++;
-    if (depth > 0 && char === '}') depth--;
-    if (depth > 0 || char !== '\\') {
-      const run = match(ordinary, source, at) ?? char;
-      text += run;
-      at += run.length;
-      continue;
-    }
-    const escape = readEscape(source, at);
-    text += escape.text;
-    at += escape.length;
+    if (char === '{' && (depth > 0 || (at > from && source[at - 1] === '$'))) depth++;
+    else if (char === '}' && depth > 0) depth--;
+    at += 1;
+  }
+}
+
+/** A text of many short parts. Joined by `+`, or kept in one list, each part would take up to 32 bytes of memory. */
+class LongText {
+  #joined = '';
+  #parts: string[] = [];
+
+  add(part: string): void {
+    if (this.#parts.push(part) < 1024) return;
+    this.#joined = this.text();
+    this.#parts = [];
+  }
+
+  text(): string {
+    return this.#joined + this.#parts.join('');
   }
 }
 
@@ -136,11 +171,13 @@ function readEscape(source: string, at: number): { readonly text: string; readon
   if (simple !== undefined) return { text: simple, length: 2 };
   const run = match(bytes, source, at);
   if (run !== undefined) {
-    const values = run
-      .split('\\')
-      .slice(1)
-      .map((each) => Number(each.startsWith('x') ? `0${each}` : `0o${each}`));
-    return { text: textOfBytes(Buffer.from(values)), length: run.length };
+    const values = Buffer.allocUnsafe(run.length / 4);
+    for (let i = 0; i < run.length; i += 4)
+      values[i / 4] =
+        run[i + 1] === 'x'
+          ? Number.parseInt(run.slice(i + 2, i + 4), 16)
+          : Number.parseInt(run.slice(i + 1, i + 4), 8);
+    return { text: textOfBytes(values), length: run.length };
   }
   const code = match(codePoint, source, at) ?? fail(at + 1, 'illegal char escape');
   const point = Number.parseInt(code.slice(2), 16);
@@ -163,22 +200,29 @@ function readHeredoc(source: string, start: number): { readonly text: string; re
   const head = heredocStart.exec(source);
   if (head === null) return fail(start, "heredoc expected second '<', a word and a new line");
   const [opening, dash, marker = ''] = head;
-  const lines: string[] = [];
-  let at = start + opening.length;
-  for (;;) {
-    if (at >= source.length) fail(source.length, 'heredoc not terminated');
-    const newline = source.indexOf('\n', at);
-    const lineEnd = newline === -1 ? source.length : newline;
-    const line = source.slice(at, lineEnd);
-    if (line.trim() === marker) {
-      const indent = line.slice(0, line.indexOf(marker));
-      const strip = dash === '-' && lines.every((each) => each.startsWith(indent));
-      const text = lines.map((each) => `${strip ? each.slice(indent.length) : each}\n`).join('');
-      return { text, end: lineEnd };
+  const from = start + opening.length;
+  for (let at = source.indexOf(marker, from); at !== -1;) {
+    const [lineStart, lineEnd] = [source.lastIndexOf('\n', at) + 1, endOfLine(source, at)];
+    if (source.slice(lineStart, lineEnd).trim() === marker) {
+      const text = source.slice(from, lineStart);
+      return { text: dash === '-' ? withoutIndent(text, source.slice(lineStart, at)) : text, end: lineEnd };
     }
-    lines.push(line);
-    at = lineEnd + 1;
+    at = source.indexOf(marker, lineEnd);
   }
+  return fail(source.length, 'heredoc not terminated');
+}
+
+/** Each line ends with a line break. If one of them lacks the indentation, all keep theirs. */
+function withoutIndent(lines: string, indent: string): string {
+  if (indent === '') return lines;
+  const stripped = new LongText();
+  for (let at = 0; at < lines.length;) {
+    if (!lines.startsWith(indent, at)) return lines;
+    const end = endOfLine(lines, at) + 1;
+    stripped.add(lines.slice(at + indent.length, end));
+    at = end;
+  }
+  return stripped.text();
 }
 
 function fail(at: number, reason: string): never {

@@ -1,5 +1,6 @@
-import { HclSyntaxError, tokenizeHcl, type HclToken } from './hcl-tokens.ts';
+import { HclScanner, HclSyntaxError, type HclToken } from './hcl-tokens.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { placeIn } from '../../src/kernel/place-in.ts';
 
 /**
  * The values of HCL version 1, the language of Consul's `.hcl` files. Parsers of HCL 2, the language of Terraform,
@@ -44,29 +45,23 @@ export function parseHcl(source: string): Result<HclObject, string> {
 /** As `parseHcl`, without merging items that have the same key. */
 export function parseHclTree(source: string): Result<HclBody, string> {
   try {
-    return ok(new Parser(tokenizeHcl(source)).file());
+    return ok(new Parser(source).file());
   } catch (error) {
     if (!(error instanceof HclSyntaxError)) throw error;
     return err(`At ${placeIn(source, error.at)}: ${error.message}`);
   }
 }
 
-/** Line and column of an offset, such as `3:7`. */
-export function placeIn(source: string, at: number): string {
-  const before = source.slice(0, at);
-  return `${before.split('\n').length}:${at - before.lastIndexOf('\n')}`;
-}
-
 /** The parser is recursive. Configurations and policies nest a few levels. */
 export const nestingMax = 100;
 
 class Parser {
-  readonly #tokens: readonly HclToken[];
-  #position = 0;
+  readonly #scanner: HclScanner;
+  #peeked: HclToken | undefined;
   #depth = 0;
 
-  constructor(tokens: readonly HclToken[]) {
-    this.#tokens = tokens;
+  constructor(source: string) {
+    this.#scanner = new HclScanner(source);
   }
 
   file(): HclBody {
@@ -78,7 +73,8 @@ class Parser {
     const items: HclItem[] = [];
     for (;;) {
       const token = this.#next();
-      if (token.kind === until) return { items };
+      // A list that has grown has room for 16 more items. Its copy has none.
+      if (token.kind === until) return { items: items.slice() };
       if (token.kind === 'end') fail(token, 'object expected closing RBRACE got: EOF');
       items.push(this.#item(token));
       if (this.#peek().kind === ',') this.#next();
@@ -94,7 +90,7 @@ class Parser {
         return { keys, isAssigned: true, value: this.#value(this.#next()) };
       }
       if (token.kind === '{')
-        return { keys, isAssigned: false, value: this.#nested(token, () => this.#body('}')) };
+        return { keys: keys.slice(), isAssigned: false, value: this.#nested(token, () => this.#body('}')) };
       if (token.kind !== 'name' && token.kind !== 'string') {
         const names = keys.map(({ text }) => text).join(' ');
         fail(token, `key '${names}' expected start of object ('{') or assignment ('=')`);
@@ -153,13 +149,12 @@ class Parser {
   }
 
   #peek(): HclToken {
-    return this.#tokens[this.#position] ?? fail({ kind: 'end', text: '', at: 0 }, 'unexpected EOF');
+    return (this.#peeked ??= this.#scanner.next());
   }
 
   #next(): HclToken {
     const token = this.#peek();
-    // The last token, `end`, may be read repeatedly.
-    if (token.kind !== 'end') this.#position++;
+    this.#peeked = undefined;
     return token;
   }
 }
@@ -176,7 +171,7 @@ function objectOf({ items }: HclBody): HclObject {
 }
 
 function valueOf(node: HclNode): HclValue {
-  if (typeof node === 'string') return node.replaceAll(/\p{Surrogate}/gu, '\ufffd');
+  if (typeof node === 'string') return node.toWellFormed();
   if (typeof node !== 'object') return node;
   return 'items' in node ? objectOf(node) : node.map(valueOf);
 }

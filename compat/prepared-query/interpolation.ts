@@ -1,6 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoInteger } from '../filter/go-literal.ts';
 import { parseGoBool } from '../wire/go-numbers.ts';
+import { placeIn } from '../../src/kernel/place-in.ts';
 
 // The language in the texts of a template: `${name.suffix}`, `${match(1)}`, `${match(2) == "" ? "a" : match(2)}`. It is
 // HashiCorp's interpolation language (HIL), with the types, operators and conversions of that one.
@@ -14,11 +15,24 @@ export interface Scope {
 
 export interface Interpolated {
   /** The text with the values of its expressions. The error is a sentence for the operator. */
-  evaluate(scope: Scope): Result<string, string>;
+  evaluate(scope: Scope, budget?: InsertBudget): Result<string, string>;
 }
 
+/** How many more characters the variables and `match` may return. A short text can repeat a long name very often. */
+export interface InsertBudget {
+  characters: number;
+}
+
+export function newInsertBudget(): InsertBudget {
+  return { characters: 1024 * 1024 };
+}
+
+/** Real texts have about a hundred characters. */
+export const interpolatedLengthMax = 512 * 1024;
+
 type Value = string | number | boolean | Float;
-type Expression = (scope: Scope) => Value;
+type Evaluation = Scope & { readonly budget: InsertBudget };
+type Expression = (scope: Evaluation) => Value;
 
 /** A number with a fraction: a plain number is an integer. */
 class Float {
@@ -34,9 +48,14 @@ class InterpolationError extends Error {}
 
 /** Parses a text with expressions. The error names the place as line and column. */
 export function parseInterpolated(text: string): Result<Interpolated, string> {
+  if (text.length > interpolatedLengthMax)
+    return err(`the text has more than ${interpolatedLengthMax} characters`);
   const expression = caught(() => new Parser(text).text(false));
   if (!expression.ok) return expression;
-  return ok({ evaluate: (scope) => caught(() => toText(expression.value(scope))) });
+  return ok({
+    evaluate: (scope, budget = newInsertBudget()) =>
+      caught(() => toText(expression.value({ ...scope, budget }))),
+  });
 }
 
 function caught<T>(work: () => T): Result<T, string> {
@@ -58,13 +77,24 @@ const operators: readonly (readonly string[])[] = [
   ['*', '/', '%'],
 ];
 
+const levels = new Map(operators.flatMap((symbols, level) => symbols.map((symbol) => [symbol, level])));
+
 /** Deepest nesting of parentheses and operators: parsing is recursive. Guess. */
 const depthMax = 100;
+
+const plainText = /[^$]+/y;
+const plainQuoted = /[^$"\\]+/y;
+const numberForm = /\d+(\.\d+)?([eE][+-]?\d+)?/y;
+const nameForm = /[\p{L}_][\p{L}\p{N}_.*-]*/uy;
+
+/** Each number, variable, call, string and sign is a function in memory. */
+const termsMax = 50_000;
 
 class Parser {
   readonly #text: string;
   #at = 0;
   #depth = 0;
+  #terms = 0;
 
   constructor(text: string) {
     this.#text = text;
@@ -75,6 +105,7 @@ class Parser {
     const parts: (string | Expression)[] = [];
     let literal = '';
     for (;;) {
+      literal += this.#read(quoted ? plainQuoted : plainText) ?? '';
       const char = this.#text[this.#at];
       if (char === undefined) {
         if (quoted) this.#fail('the string does not end');
@@ -97,6 +128,7 @@ class Parser {
         literal += char;
       }
     }
+    if (parts.length === 0) return () => literal;
     parts.push(literal);
     return (scope) => parts.map((part) => (typeof part === 'string' ? part : toText(part(scope)))).join('');
   }
@@ -124,18 +156,33 @@ class Parser {
   }
 
   #binary(level: number): Expression {
-    const symbols = operators[level];
-    if (symbols === undefined) return this.#term();
-    let left = this.#binary(level + 1);
-    for (;;) {
-      const symbol = symbols.find((each) => this.#take(each));
-      if (symbol === undefined) return left;
-      const [first, second] = [left, this.#binary(level + 1)];
-      left = (scope) => applied(symbol, first(scope), second(scope));
+    let left = this.#term();
+    for (let next = this.#levelOfNext(); next >= level; next = this.#levelOfNext())
+      left = this.#chain(left, next);
+    return left;
+  }
+
+  /** Reads the operators of one level that follow `first`. They are applied in a loop, since there may be thousands. */
+  #chain(first: Expression, level: number): Expression {
+    const symbols: string[] = [];
+    const operands: Expression[] = [];
+    while (this.#levelOfNext() === level) {
+      symbols.push(operators[level]?.find((each) => this.#take(each)) ?? '');
+      operands.push(this.#binary(level + 1));
     }
+    return (scope) =>
+      operands.reduce((left, operand, at) => applied(symbols[at] ?? '', left, operand(scope)), first(scope));
+  }
+
+  /** -1 if no operator comes next. */
+  #levelOfNext(): number {
+    this.#space();
+    const [text, at] = [this.#text, this.#at];
+    return levels.get(text.slice(at, at + 2)) ?? levels.get(text.charAt(at)) ?? -1;
   }
 
   #term(): Expression {
+    if (++this.#terms > termsMax) throw new InterpolationError(`the text has more than ${termsMax} terms`);
     if (this.#take('(')) {
       const inner = this.#expression();
       this.#expect(')');
@@ -150,31 +197,34 @@ class Parser {
       this.#depth -= 1;
       return (scope) => change(operand(scope));
     }
-    const number = this.#match(/\d+(\.\d+)?([eE][+-]?\d+)?/y);
+    const number = this.#match(numberForm);
     if (number !== undefined) {
       const value = /^\d+$/.test(number) ? Number(number) : new Float(Number(number));
       return () => value;
     }
-    const place = this.#place();
-    const name = this.#match(/[\p{L}_][\p{L}\p{N}_.*-]*/uy);
+    const place = [this.#text, this.#at] as const;
+    const name = this.#match(nameForm);
     if (name === undefined) this.#fail('expected an expression');
     if (name === 'true' || name === 'false') return () => name === 'true';
     return this.#take('(') ? this.#call(name, place) : variable(name, place);
   }
 
-  #call(name: string, place: string): Expression {
+  #call(name: string, place: Place): Expression {
     const given: Expression[] = [];
     while (!this.#take(')')) {
       if (given.length > 0) this.#expect(',');
       given.push(this.#expression());
     }
     return (scope) => {
-      if (name !== 'match') throw new InterpolationError(`${place}: unknown function called: ${name}`);
+      if (name !== 'match')
+        throw new InterpolationError(`${placeIn(...place)}: unknown function called: ${name}`);
       const [group] = given;
       if (group === undefined || given.length > 1) {
-        throw new InterpolationError(`${place}: match: expected 1 arguments, got ${given.length}`);
+        throw new InterpolationError(
+          `${placeIn(...place)}: match: expected 1 arguments, got ${given.length}`,
+        );
       }
-      return scope.match(toInt(group(scope)));
+      return charged(scope, scope.match(toInt(group(scope))));
     };
   }
 
@@ -188,9 +238,14 @@ class Parser {
 
   #match(pattern: RegExp): string | undefined {
     this.#space();
+    return this.#read(pattern);
+  }
+
+  #read(pattern: RegExp): string | undefined {
     pattern.lastIndex = this.#at;
-    const found = pattern.exec(this.#text)?.[0];
-    this.#at += found?.length ?? 0;
+    if (!pattern.test(this.#text)) return undefined;
+    const found = this.#text.slice(this.#at, pattern.lastIndex);
+    this.#at = pattern.lastIndex;
     return found;
   }
 
@@ -199,17 +254,12 @@ class Parser {
   }
 
   #space(): void {
-    while (/^[ \t\r\n]/.test(this.#text.charAt(this.#at))) this.#at += 1;
-  }
-
-  #place(): string {
-    this.#space();
-    const lines = this.#text.slice(0, this.#at).split('\n');
-    return `${lines.length}:${(lines.at(-1) as string).length + 1}`;
+    while (isSpace(this.#text.charCodeAt(this.#at))) this.#at += 1;
   }
 
   #fail(what: string): never {
-    const place = this.#place();
+    this.#space();
+    const place = placeIn(this.#text, this.#at);
     const next = this.#text.codePointAt(this.#at);
     const found = next === undefined ? 'the end' : JSON.stringify(String.fromCodePoint(next));
     throw new InterpolationError(`parse error at ${place}: ${what} but found ${found}`);
@@ -221,11 +271,26 @@ const signs: readonly (readonly [string, (value: Value) => Value])[] = [
   ['!', (value) => !toBool(value)],
 ];
 
-function variable(name: string, place: string): Expression {
-  return ({ variables }) => {
+function isSpace(code: number): boolean {
+  return code === 0x20 || code === 0x09 || code === 0x0d || code === 0x0a;
+}
+
+/** A text and an offset. Line and column are worked out only for an error, because that reads all before the offset. */
+type Place = readonly [text: string, at: number];
+
+function charged({ budget }: Evaluation, text: string): string {
+  budget.characters -= text.length;
+  if (budget.characters < 0) throw new InterpolationError('the variables insert more than 1 MiB');
+  return text;
+}
+
+function variable(name: string, place: Place): Expression {
+  return (scope) => {
+    const { variables } = scope;
     const value = Object.hasOwn(variables, name) ? variables[name] : undefined;
-    if (value === undefined) throw new InterpolationError(`${place}: unknown variable accessed: ${name}`);
-    return value;
+    if (value === undefined)
+      throw new InterpolationError(`${placeIn(...place)}: unknown variable accessed: ${name}`);
+    return charged(scope, value);
   };
 }
 

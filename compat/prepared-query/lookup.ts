@@ -20,8 +20,8 @@ export type Lookup =
 interface Named {
   readonly row: Row;
   readonly query: PreparedQueryValue;
-  /** Undefined: it is no template. */
-  readonly template: Result<Template, string> | undefined;
+  /** A template is compiled when it is first used, so that a change of one query does not compile them all. */
+  template?: Result<Template, string>;
 }
 
 interface Names {
@@ -49,7 +49,8 @@ export function lookUp(view: ReadView, idOrName: string): Lookup {
   const name = idOrName.toLowerCase();
   const found = names.exact.get(name) ?? names.prefixes.find(([prefix]) => name.startsWith(prefix))?.[1];
   if (found === undefined) return { kind: 'unknown' };
-  if (found.template === undefined) return { kind: 'found', query: found.query, row: found.row };
+  if (!isTemplate(found.query)) return { kind: 'found', query: found.query, row: found.row };
+  found.template ??= compileTemplate(found.query);
   const rendered = found.template.ok ? found.template.value.render(idOrName) : err(found.template.error);
   return rendered.ok
     ? { kind: 'found', query: rendered.value, row: found.row }
@@ -64,11 +65,10 @@ function currentNames(view: ReadView): Names {
   const prefixes: (readonly [string, Named])[] = [];
   for (const row of allPreparedQueries(view)) {
     const query = preparedQueryValue(row);
-    const template = isTemplate(query) ? compileTemplate(query) : undefined;
     const name = query.name.toLowerCase();
-    const named = { row, query, template };
+    const named = { row, query };
     if (name !== '') exact.set(name, named);
-    if (template !== undefined) prefixes.push([name, named]);
+    if (isTemplate(query)) prefixes.push([name, named]);
   }
   const names = { index, exact, prefixes: prefixes.toSorted(([a], [b]) => b.length - a.length) };
   namesOf.set(view, names);

@@ -2,7 +2,13 @@ import type { RE2JS } from 're2js';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { PreparedQueryValue, ServiceQuery } from '../../src/state/values.ts';
 import { compileGoRegexp } from '../filter/go-regexp.ts';
-import { parseInterpolated, type Interpolated, type Scope } from './interpolation.ts';
+import {
+  interpolatedLengthMax,
+  newInsertBudget,
+  parseInterpolated,
+  type Interpolated,
+  type Scope,
+} from './interpolation.ts';
 
 /** A prepared query that answers every name which begins with its own, compiled. */
 export interface Template {
@@ -14,12 +20,24 @@ export function isTemplate({ template }: Pick<PreparedQueryValue, 'template'>): 
   return template.type !== '';
 }
 
+/** For a name that a regular expression is matched against. A name in DNS has at most 253. */
+const nameLengthMax = 512;
+/** Each text is compiled by itself. */
+const textsMax = 10_000;
+
 /** Compiles a template, and renders it for its own name, which shows mistakes before a client meets them. */
 export function compileTemplate(query: PreparedQueryValue): Result<Template, string> {
   const { type, regexp: pattern, removeEmptyTags } = query.template;
   if (type !== 'name_prefix_match') return err(`Bad Template.Type '${type}'`);
   const parsed = new Map<string, Interpolated>();
+  let [length, texts] = [0, 0];
   const parsing = mapTexts(query.service, (text, path) => {
+    if (!text.includes('$')) return ok(text);
+    [length, texts] = [length + text.length, texts + 1];
+    if (length > interpolatedLengthMax || texts > textsMax)
+      return err(
+        `a template may have ${textsMax} texts with expressions, of ${interpolatedLengthMax} characters together`,
+      );
     const found = parseInterpolated(text);
     if (!found.ok) return err(`Bad format '${text}' in Service${path}: ${found.error}`);
     parsed.set(path, found.value);
@@ -29,14 +47,20 @@ export function compileTemplate(query: PreparedQueryValue): Result<Template, str
   let regexp: RE2JS | undefined;
   if (pattern !== '') {
     const compiled = compileGoRegexp(pattern);
-    if (!compiled.ok) return err(`Bad Regexp: ${compiled.error.text}`);
+    if (!compiled.ok)
+      return err(`Bad Regexp: ${compiled.error.kind === 'size' ? 'it ' : ''}${compiled.error.text}`);
     regexp = compiled.value;
   }
   const template: Template = {
     render: (name) => {
+      if (regexp !== undefined && name.length > nameLengthMax)
+        return err(
+          `the name has more than ${nameLengthMax} characters, the limit for a template with Regexp`,
+        );
       const scope = scopeOf(query.name, name, regexp);
+      const budget = newInsertBudget();
       const service = mapTexts(query.service, (text, path) => {
-        const value = parsed.get(path)?.evaluate(scope) ?? ok(text);
+        const value = parsed.get(path)?.evaluate(scope, budget) ?? ok(text);
         return value.ok ? value : err(`Bad evaluation for '${text}' in Service${path}: ${value.error}`);
       });
       if (!service.ok) return service;

@@ -78,10 +78,14 @@ function matchAt(pattern: RegExp, text: string, at: number): RegExpExecArray | n
   return pattern.exec(text);
 }
 
+/** The parser is recursive. */
+const depthMax = 100;
+
 class Parser {
   readonly named = new Map<string, readonly Node[]>();
   readonly #pieces: Piece[];
   readonly #isFunction: (name: string) => boolean;
+  #depth = 0;
 
   constructor(pieces: Piece[], isFunction: (name: string) => boolean) {
     this.#pieces = pieces;
@@ -94,9 +98,16 @@ class Parser {
     for (let piece = this.#pieces.shift(); piece !== undefined; piece = this.#pieces.shift()) {
       if (typeof piece === 'string') nodes.push({ kind: 'text', text: piece });
       else if (piece[0] === 'else' || piece[0] === 'end') return { nodes, closer: piece };
-      else nodes.push(this.#action(piece));
+      else nodes.push(this.#nested(() => this.#action(piece)));
     }
     return { nodes, closer: undefined };
+  }
+
+  #nested<T>(read: () => T): T {
+    if (++this.#depth > depthMax) throw new TemplateError(`nested more than ${depthMax} levels deep`);
+    const inner = read();
+    this.#depth -= 1;
+    return inner;
   }
 
   #action(words: string[]): Node {
@@ -119,7 +130,8 @@ class Parser {
       kind,
       pipeline,
       body,
-      otherwise: closer.length > 1 ? [this.#action(closer.slice(1))] : this.#upToEnd(kind),
+      otherwise:
+        closer.length > 1 ? [this.#nested(() => this.#action(closer.slice(1)))] : this.#upToEnd(kind),
     };
   }
 
@@ -156,7 +168,7 @@ class Parser {
 
   #term(text: string, words: string[]): Term {
     if (text === '(') {
-      const pipeline = this.#pipeline(words);
+      const pipeline = this.#nested(() => this.#pipeline(words));
       const close = words.shift();
       if (close === undefined) throw new TemplateError('( without )');
       return { kind: 'group', pipeline, fields: close.split('.').slice(1) };
