@@ -1,4 +1,3 @@
-import { text } from 'node:stream/consumers';
 import type { Command } from 'commander';
 import { withFileProblemsInWords } from '../../compat/client/file-problem.ts';
 import { terminalText } from '../../compat/text/format.ts';
@@ -151,5 +150,5 @@ export const reportHost: ReportHost = {
   print: (line) => console.log(terminalText(line)),
   complain: (line) => console.error(terminalText(withFileProblemsInWords(line))),
   wallMs: () => Date.now(),
-  stdin: () => text(process.stdin),
+  stdin: () => process.stdin,
 };

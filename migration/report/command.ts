@@ -1,6 +1,7 @@
-import { readFile, stat, writeFile } from 'node:fs/promises';
+import { createReadStream } from 'node:fs';
+import { stat, writeFile } from 'node:fs/promises';
 import { decodeText } from '../../src/kernel/decode-text.ts';
-import { err, ok, type Result } from '../../src/kernel/result.ts';
+import type { Result } from '../../src/kernel/result.ts';
 import { compareReports, windowsOf } from './diff.ts';
 import { evaluateGates } from './gate-table.ts';
 import { gatesState } from './gates.ts';
@@ -12,6 +13,7 @@ import { parseReport, parseThresholds, reportLengthMax } from './parse.ts';
 import { comparisonText, gatesText, reportText } from './report-text.ts';
 import { samplesText } from './samples.ts';
 import { defaultThresholds, type Thresholds } from './thresholds.ts';
+import { tooLarge, wholeBody } from '../../compat/proxy/bodies.ts';
 
 // The commands of `grapevine report`. They need nothing but the files, so they run on any machine.
 
@@ -21,7 +23,7 @@ export type ReportHost = {
   readonly print: (text: string) => void;
   readonly complain: (text: string) => void;
   readonly wallMs: () => number;
-  readonly stdin: () => Promise<string>;
+  readonly stdin: () => AsyncIterable<Uint8Array>;
 };
 
 export type ShowFlags = { readonly json?: boolean; readonly samples?: string };
@@ -116,20 +118,26 @@ async function thresholdsOf(flags: GateFlags): Promise<Thresholds> {
 }
 
 async function textOf(path: string, host: ReportHost): Promise<string> {
-  if (path === '-') return host.stdin();
+  if (path === '-') return readText('standard input', host.stdin());
   const { size } = await stat(path).catch((error: NodeJS.ErrnoException) => {
     if (error.code !== 'ENOENT') throw error;
     throw new UnreadableError(
       `Cannot read ${path}: no such file or directory. \`grapevine migrate report -json\` prints a report to save`,
     );
   });
-  const length = size <= reportLengthMax ? ok(size) : err(`it is ${size} bytes long, which no report is`);
-  if (!length.ok) throw new UnreadableError(`${path}: ${length.error}`);
+  if (size > reportLengthMax)
+    throw new UnreadableError(`${path}: it is ${size} bytes long, which no report is`);
   return readText(path);
 }
 
-async function readText(path: string): Promise<string> {
-  const bytes = await readFile(path).catch((error: NodeJS.ErrnoException) => {
+/** A pipe or a device has no size, so the limit is checked while it is read. */
+async function readText(
+  path: string,
+  stream: AsyncIterable<Uint8Array> = createReadStream(path),
+): Promise<string> {
+  const bytes = await wholeBody(stream, reportLengthMax).catch((error: NodeJS.ErrnoException) => {
+    if (error.message === tooLarge)
+      throw new UnreadableError(`${path}: it is longer than ${reportLengthMax} bytes, which no report is`);
     // Node's message for a directory lacks the path.
     throw error.code === 'EISDIR' ? new UnreadableError(`Cannot read ${path}: it is a directory`) : error;
   });

@@ -1,11 +1,21 @@
-import { z } from 'zod';
+import type { z } from 'zod';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { reportModel, reportSchemaName, type Report } from './model.ts';
 import { thresholdsModel, thresholdsSchemaName, type Thresholds } from './thresholds.ts';
+import { hasMoreValues } from '../../compat/wire/json-size.ts';
+import { firstProblems, type Problem } from './first-problems.ts';
 
 /** Longer files are refused. */
 export const reportLengthMax = 256 * 1024 * 1024;
+
+/**
+ * A real report has a value for every 13 bytes. A parsed value takes up to 60 bytes of memory, so a long text of `{},` would fill
+ * the heap.
+ */
+const bytesPerValueMin = 8;
+/** So many values are accepted however short they are. */
+const valuesAllowed = 500_000;
 
 /**
  * Parses a report of shadow reads or of `migrate compare`. Fields that a later minor version added are ignored. The error
@@ -22,10 +32,10 @@ export function parseReport(text: string): Result<Report, string> {
       return err(`it is of schema ${schema}, later than ${reportSchemaName}: read it with a newer grapevine`);
     return err(`it is of schema ${JSON.stringify(schema.slice(0, 60))}, not a report (${reportSchemaName})`);
   }
-  const parsed = reportModel.safeParse(json.value);
-  if (!parsed.success) return err(`it says ${reportSchemaName} but is not: ${problemOf(parsed.error)}`);
-  const wrong = contradictionOf(parsed.data);
-  return wrong === undefined ? ok(parsed.data) : err(`its numbers contradict each other: ${wrong}`);
+  const parsed = checked(reportModel, json.value);
+  if (!parsed.ok) return err(`it says ${reportSchemaName} but is not: ${parsed.error}`);
+  const wrong = contradictionOf(parsed.value);
+  return wrong === undefined ? parsed : err(`its numbers contradict each other: ${wrong}`);
 }
 
 export function parseThresholds(text: string): Result<Thresholds, string> {
@@ -34,16 +44,18 @@ export function parseThresholds(text: string): Result<Thresholds, string> {
   const schema = schemaOf(json.value);
   if (schema !== undefined && schema !== thresholdsSchemaName)
     return err(`it is of schema ${JSON.stringify(schema.slice(0, 60))}, not ${thresholdsSchemaName}`);
-  const parsed = thresholdsModel.safeParse(json.value);
-  return parsed.success ? ok(parsed.data) : err(problemOf(parsed.error));
+  return checked(thresholdsModel, json.value);
 }
 
 function parseJson(text: string): Result<unknown, string> {
   if (text.trim() === '') return err('it is empty');
+  const valuesMax = Math.max(valuesAllowed, Math.floor(text.length / bytesPerValueMin));
+  if (hasMoreValues(new TextEncoder().encode(text), valuesMax))
+    return err(`it has more than ${valuesMax} values in ${text.length} characters, which no report has`);
   try {
     return ok(JSON.parse(text));
   } catch (error) {
-    const cut = !/[}\]]\s*$/.test(text) ? ' (cut short?)' : '';
+    const cut = !'}]'.includes(text.trimEnd().slice(-1)) ? ' (cut short?)' : '';
     return err(`it is not JSON${cut}: ${errorText(error)}`);
   }
 }
@@ -53,13 +65,22 @@ function schemaOf(value: unknown): string | undefined {
   return typeof value.schema === 'string' ? value.schema : undefined;
 }
 
-function problemOf(error: z.ZodError): string {
-  const shown = error.issues.slice(0, 3).map((issue) => {
-    const path = issue.path.map(String).join('.');
-    return path === '' ? issue.message : `${path}: ${issue.message}`;
-  });
-  const more = error.issues.length > 3 ? `; and ${error.issues.length - 3} more` : '';
-  return shown.join('; ') + more;
+const problemsShown = 3;
+
+function checked<T>(model: z.ZodType<T>, value: unknown): Result<T, string> {
+  const first = firstProblems(model, value, problemsShown + 1);
+  if (first.length > 0) return err(problemsText(first));
+  const parsed = model.safeParse(value);
+  return parsed.success ? ok(parsed.data) : err(problemsText(parsed.error.issues));
+}
+
+function problemsText(problems: readonly Problem[]): string {
+  const shown = problems
+    .slice(0, problemsShown)
+    .map(({ path, message }) =>
+      (path.length === 0 ? message : `${path.map(String).join('.')}: ${message}`).slice(0, 500),
+    );
+  return shown.join('; ') + (problems.length > problemsShown ? '; and more' : '');
 }
 
 /** Finds sums that do not add up, as after a change by hand. Undefined: there are none. */

@@ -1,3 +1,4 @@
+import { Readable } from 'node:stream';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { mkdtemp, readFile, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -288,7 +289,7 @@ function hostOf(printed: string[]): ReportHost {
     print: (line) => void printed.push(line),
     complain: (line) => void printed.push(line),
     wallMs: () => 1_800_000_002_000,
-    stdin: () => Promise.resolve(''),
+    stdin: () => Readable.from([]),
   };
 }
 
