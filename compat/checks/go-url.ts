@@ -30,8 +30,12 @@ export function fromByteString(bytes: string): string {
 
 const urlParts = /^(?:([a-z][a-z\d+.-]*):)?(?:\/\/(?:([^/?#]*)@)?([^/?#]*))?([^?#]*)(\?[^#]*)?/i;
 
+/** Go has no such limit, but servers take far less. */
+const lengthMax = 64 * 1024;
+
 /** Parses a byte string. The error is Go's text. */
 export function parseGoUrl(text: string): Result<GoUrl, string> {
+  if (text.length > lengthMax) return err(`the URL has more than ${lengthMax} bytes`);
   if (/[^ -~\u0080-\u00ff]/.test(text)) return err('net/url: invalid control character in URL');
   const [, scheme = '', user, host = '', path = '', query = ''] = urlParts.exec(text) ?? [];
   const badEscape = /%(?![\da-f]{2})[^/]{0,2}/i.exec(`${user ?? ''}/${host}/${path}`);
@@ -69,7 +73,7 @@ export function resolveGoUrl(base: GoUrl, reference: GoUrl): GoUrl {
     return { ...reference, scheme: scheme || base.scheme, path: withoutDots(path) };
   }
   if (path === '') return { ...base, query: query || base.query };
-  const directory = path.startsWith('/') ? '' : base.path.replace(/[^/]*$/, '') || '/';
+  const directory = path.startsWith('/') ? '' : base.path.slice(0, base.path.lastIndexOf('/') + 1) || '/';
   return { ...base, path: withoutDots(directory + path), query };
 }
 

@@ -7,6 +7,7 @@ import { goNetworkError } from './go-errors.ts';
 import { openSession } from './http2-session.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 type Protobuf = typeof import('protobufjs/minimal.js');
 
@@ -82,17 +83,15 @@ function call(session: ClientHttp2Session, message: Buffer, timeoutMs: number): 
       'grpc-timeout': `${Math.min(Math.ceil(timeoutMs), 99_999_999)}m`,
     });
     const headers: IncomingHttpHeaders = {};
-    const chunks: Buffer[] = [];
-    let bytes = 0;
+    const chunks = new Chunks();
     for (const event of ['response', 'trailers']) stream.once(event, (more) => Object.assign(headers, more));
     stream.on('data', (chunk: Buffer) => {
       chunks.push(chunk);
-      bytes += chunk.length;
-      if (bytes > responseBytesMax) stream.destroy(new Error('the response is too large'));
+      if (chunks.bytes > responseBytesMax) stream.destroy(new Error('the response is too large'));
     });
     stream.on('error', reject).once('close', () => {
       const isWhole = 'grpc-status' in headers || (':status' in headers && !isGrpc(headers));
-      if (isWhole) resolve({ headers, body: Buffer.concat(chunks) });
+      if (isWhole) resolve({ headers, body: Buffer.concat(chunks.take()) });
       else reject(new Error('the server ended the call without a status'));
     });
     const prefix = Buffer.alloc(prefixBytes);

@@ -8,6 +8,7 @@ import type { ClientFlags } from './client-flags.ts';
 import { noteHint } from './hints.ts';
 import { hintOfAnswer, openClient, type ClientKind, type HttpClient } from './http-client.ts';
 import { wholeStep } from './interrupt.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 export interface ApiFlags extends ClientFlags {
   readonly datacenter?: string;
@@ -124,10 +125,10 @@ export class Api {
     const opened = await this.#client.open(method, target, request.body, request.signal);
     if (!opened.ok) throw new CommandFailure(opened.error);
     if (opened.value.statusCode === 200) return opened.value;
-    const chunks: Buffer[] = [];
+    const chunks = new Chunks();
     for await (const chunk of opened.value) chunks.push(chunk as Buffer);
     const { statusCode: status = 0, headers } = opened.value;
-    const body = Buffer.concat(chunks);
+    const body = Buffer.concat(chunks.take());
     noteHint(hintOfAnswer(this.#client.target, { status, headers, body }));
     throw unexpected(status, body);
   }

@@ -15,6 +15,7 @@ import { allowSlowAddresses } from './slow-addresses.ts';
 import { resolveConnection, type TlsSettings } from './connection-settings.ts';
 import { noteHint, type Hint } from './hints.ts';
 import { productName } from './program-name.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 /** Where a client connects, and what it sends with every request. */
 export interface Target {
@@ -183,10 +184,10 @@ function clientOf(target: Target, kind: ClientKind): HttpClient {
     const opened = await open(method, path, typeof body === 'string' ? Buffer.from(body) : body, signal);
     if (!opened.ok) return opened;
     try {
-      const chunks: Buffer[] = [];
+      const chunks = new Chunks();
       for await (const chunk of opened.value) chunks.push(chunk as Buffer);
       const { statusCode: status = 0, headers } = opened.value;
-      const answer = { status, headers, body: Buffer.concat(chunks) };
+      const answer = { status, headers, body: Buffer.concat(chunks.take()) };
       noteHint(hintOfAnswer(target, answer));
       return ok(answer);
     } catch (error) {

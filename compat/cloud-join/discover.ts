@@ -1,5 +1,6 @@
 import { startProgram } from '../../src/io/host/start-program.ts';
 import { answerMsMax, parseArguments, type CloudArguments } from './arguments.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 const outputBytesMax = 1024 * 1024;
 
@@ -79,9 +80,9 @@ export async function discover(entry: string): Promise<readonly string[]> {
 
 /** As Consul: the program prints addresses with spaces between them. */
 async function runProgram(line: string): Promise<readonly string[]> {
-  const [stdout, stderr]: [Buffer[], Buffer[]] = [[], []];
+  const [stdout, stderr] = [new Chunks(), new Chunks()];
   let bytes = 0;
-  const into = (chunks: Buffer[]) => (chunk: Buffer) => {
+  const into = (chunks: Chunks) => (chunk: Buffer) => {
     bytes += chunk.length;
     if (bytes <= outputBytesMax) chunks.push(chunk);
     else end();
@@ -99,6 +100,6 @@ async function runProgram(line: string): Promise<readonly string[]> {
   clearTimeout(timer);
   if (bytes > outputBytesMax) throw new Error(`it has printed more than ${outputBytesMax} bytes`);
   if (code !== 0)
-    throw new Error(`${signal ?? `exit status ${code}`}: ${Buffer.concat(stderr).toString().trim()}`);
-  return Buffer.concat(stdout).toString().split(/\s+/).filter(Boolean);
+    throw new Error(`${signal ?? `exit status ${code}`}: ${Buffer.concat(stderr.take()).toString().trim()}`);
+  return Buffer.concat(stdout.take()).toString().split(/\s+/).filter(Boolean);
 }

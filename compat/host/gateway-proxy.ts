@@ -1,5 +1,4 @@
 import { Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { setTimeout as delay } from 'node:timers/promises';
 import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
 import { acceptsGzip, gzipped } from '../http/response/reply-writer.ts';
@@ -18,6 +17,7 @@ import { connectionSilenceMsMax } from '../http/multiplex/silence.ts';
 import { isRateRefusal } from '../http/request/request-limits.ts';
 import { signOfLife } from '../wire/signs-of-life.ts';
 import { backoffMs } from '../../src/kernel/backoff.ts';
+import { wholeBody } from '../proxy/bodies.ts';
 
 export interface GatewayProxyOptions {
   readonly client: GatewayClient;
@@ -174,7 +174,7 @@ export class GatewayProxy {
         const length = request.header('content-length');
         // The gateway can then refuse a body that is too large before it has come.
         if (length !== undefined) headers['content-length'] = length;
-        if (Number(length) <= repeatableBytesMax) body = await buffer(body);
+        if (Number(length) <= repeatableBytesMax) body = await wholeBody(body, Infinity);
       }
       let reply = await this.#despiteRateLimit({ method, path, headers, body, blocksMs }, journey);
       if (typeof reply === 'string')

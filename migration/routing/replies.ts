@@ -1,4 +1,3 @@
-import { Readable } from 'node:stream';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import { failure, type Answer, type AnswerSteps, type Reply } from '../../compat/wire/http.ts';
 import { abandon, take, type Taken } from '../../compat/wire/take-answer.ts';
@@ -8,6 +7,7 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import { serveLocally, scopesToCheck, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { freshnessHeaders } from '../../compat/wire/freshness.ts';
+import { wholeBody } from '../../compat/proxy/bodies.ts';
 
 /** Refuses a request that Consul would answer, at a gateway that has no `migration.source`. `what`: names the request. */
 export function noSource(what: string): Reply {
@@ -28,18 +28,12 @@ export async function replyOf(passed: ProxiedReply): Promise<Reply> {
     if (lower === 'content-type') contentType = value;
     else if (!sentHere.has(lower)) headers[name] = value;
   }
-  const body = passed.body instanceof Uint8Array ? passed.body : await bytesOf(passed.body);
+  const body = passed.body instanceof Uint8Array ? passed.body : await wholeBody(passed.body, Infinity);
   const { status, isOwn } = passed;
   return { kind: 'reply', status, body, contentType, headers, ...(isOwn !== true && { isForwarded: true }) };
 }
 
 const sentHere: ReadonlySet<string> = new Set(['content-length', 'date', 'vary']);
-
-async function bytesOf(stream: AsyncIterable<Uint8Array>): Promise<Uint8Array> {
-  const chunks: Uint8Array[] = [];
-  for await (const chunk of Readable.from(stream)) chunks.push(chunk as Uint8Array);
-  return Buffer.concat(chunks);
-}
 
 /** Refuses a list that fits neither into memory nor onto the disk. */
 export function noRoom(why: string): Reply {

@@ -5,6 +5,7 @@ import { headerOf, withoutHeaders } from '../../compat/proxy/replies.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import { isComma, ItemEnds } from '../consul/read/json-list.ts';
 import { gatewayKeys } from '../consul/rules/gateway-keys.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 // The gateways keep keys of their own at Consul. A client that lists all keys would delete them, or take them for a change.
 
@@ -52,16 +53,16 @@ export async function withoutOwnKeys(
   const filter = new ListFilter();
   const chunks: AsyncIterator<Buffer> = plain[Symbol.asyncIterator]();
   const headers = withoutHeaders(reply.headers, changedHeaders);
-  const first: Buffer[] = [];
+  const first = new Chunks();
   let next = chunks.next();
-  for (let bytes = 0; bytes <= wholeBytesMax; next = chunks.next()) {
+  for (; first.bytes <= wholeBytesMax; next = chunks.next()) {
     // A response that breaks off at Consul does so for the client too, in the stream below.
     const got = await next.catch(() => undefined);
     if (got === undefined) break;
     if (got.done === true) {
       // Consul has no 404 for the names at the top level.
       const isMissing = filter.kept === 0 && path !== '/v1/txn' && !(query.has('keys') && rest === '');
-      const body = Buffer.concat(isMissing ? [] : first);
+      const body = Buffer.concat(isMissing ? [] : first.take());
       return {
         ...reply,
         status: isMissing ? 404 : 200,
@@ -70,12 +71,11 @@ export async function withoutOwnKeys(
       };
     }
     first.push(filter.push(got.value));
-    bytes += first.at(-1)?.length ?? 0;
   }
   // The stream may be read later, or never.
   next.catch(() => undefined);
-  async function* all(): AsyncIterable<Buffer> {
-    yield* first;
+  async function* all(): AsyncIterable<Uint8Array> {
+    yield* first.take();
     for (let got = await next; got.done !== true; got = await chunks.next()) yield filter.push(got.value);
   }
   const body = Readable.from(all()).once('close', () => plain.destroy());
@@ -93,7 +93,7 @@ class ListFilter {
   kept = 0;
   #place: 'before' | 'inside' | 'after' = 'before';
   readonly #ends = new ItemEnds(true);
-  #item: Buffer[] = [];
+  readonly #item = new Chunks();
 
   push(bytes: Uint8Array): Buffer {
     const chunk = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -117,7 +117,7 @@ class ListFilter {
   }
 
   #endItem(last: Buffer, out: Buffer[]): void {
-    const item = this.#item.length === 0 ? last : Buffer.concat([...this.#item.splice(0), last]);
+    const item = this.#item.bytes === 0 ? last : Buffer.concat([...this.#item.take(), last]);
     const head = item.toString('latin1', 0, 128);
     if (head.trim() === '' || ownItem.test(head)) return;
     out.push(...(this.kept++ > 0 ? [separator] : []), item);

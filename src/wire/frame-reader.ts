@@ -1,14 +1,18 @@
+import { Chunks } from '../kernel/chunks.ts';
+
 /** Size of the length before each frame of a stream. */
 export const frameLengthBytes = 4;
 
 /**
- * Cuts a stream into frames: a length of 4 bytes (big endian), then as many bytes. It copies each byte at most once,
+ * Cuts a stream into frames: a length of 4 bytes (big endian), then as many bytes. It copies each byte at most twice,
  * and holds no more than the longest allowed frame and one chunk.
  */
 export class FrameReader {
   /** Longest frame that is accepted. May be raised once the sender has proved that it is a member. */
   bytesMax: number;
   readonly #chunks: Uint8Array[] = [];
+  /** What follows `#chunks`. It stays here until a length or a frame is complete. */
+  readonly #arriving = new Chunks();
   #held = 0;
 
   constructor(bytesMax: number) {
@@ -16,8 +20,7 @@ export class FrameReader {
   }
 
   push(chunk: Uint8Array): void {
-    if (chunk.length === 0) return;
-    this.#chunks.push(chunk);
+    this.#arriving.push(chunk);
     this.#held += chunk.length;
   }
 
@@ -26,11 +29,17 @@ export class FrameReader {
    */
   next(): Uint8Array | 'oversized' | undefined {
     if (this.#held < frameLengthBytes) return undefined;
+    if (this.#held - this.#arriving.bytes < frameLengthBytes) this.#admit();
     const length = this.#peekLength();
     if (length > this.bytesMax) return 'oversized';
     if (this.#held < frameLengthBytes + length) return undefined;
+    if (this.#held - this.#arriving.bytes < frameLengthBytes + length) this.#admit();
     this.#take(frameLengthBytes);
     return this.#take(length);
+  }
+
+  #admit(): void {
+    for (const piece of this.#arriving.take()) this.#chunks.push(piece);
   }
 
   #peekLength(): number {

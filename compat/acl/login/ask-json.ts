@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { sendRequest } from '../../connections/request.ts';
 import type { AskJson } from './identity.ts';
+import { Chunks } from '../../../src/kernel/chunks.ts';
 
 const answerMsMax = 10_000;
 const answerBytesMax = 1024 * 1024;
@@ -41,18 +42,16 @@ function send(target: URL, { ca, token, body }: Parameters<AskJson>[1]): Promise
 }
 
 async function jsonOf(answer: IncomingMessage, target: URL): Promise<unknown> {
-  const chunks: Buffer[] = [];
-  let bytes = 0;
+  const chunks = new Chunks();
   for await (const chunk of answer as AsyncIterable<Buffer>) {
-    bytes += chunk.length;
-    if (bytes > answerBytesMax)
+    if (chunks.bytes + chunk.length > answerBytesMax)
       throw new Error(`${target.host} answers with more than ${answerBytesMax} bytes`);
     chunks.push(chunk);
   }
   const status = answer.statusCode ?? 0;
   if (status < 200 || status >= 300) throw new Error(`${target.host} answers ${status}`);
   try {
-    return JSON.parse(Buffer.concat(chunks).toString('utf8'));
+    return JSON.parse(Buffer.concat(chunks.take()).toString('utf8'));
   } catch {
     throw new Error(`${target.host} does not answer with JSON`);
   }

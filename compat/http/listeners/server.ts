@@ -17,7 +17,7 @@ import {
   type ClientError,
 } from './client-error.ts';
 import type { LoopStalls } from '../../../src/runtime/loop-stalls.ts';
-import { DirectRequest } from '../request/request-body.ts';
+import { DirectRequest } from '../request/direct-request.ts';
 import type { Dispatcher, Endpoint } from '../dispatcher.ts';
 import { mendedRequest, serveMended } from './lenient-request.ts';
 import { PlainConnections, type PlainRouter } from '../plain/plain-connection.ts';

@@ -1,4 +1,5 @@
 import type { Steps } from '../../../src/kernel/steps.ts';
+import { Chunks } from '../../../src/kernel/chunks.ts';
 
 // The difference between two byte strings: a list of instructions that makes the target from the base. An instruction is three
 // numbers of 32 bits and some bytes: so many new bytes follow, and after them so many bytes are copied from this place in the base.
@@ -55,19 +56,26 @@ export function* difference(base: Buffer, target: Buffer): Steps<Buffer> {
 
 /** Returns the target. @throws if the instructions do not fit the base, or make more than `bytesMax` */
 export function applyDifference(base: Buffer, instructions: Buffer, bytesMax: number): Buffer {
-  const parts: Buffer[] = [];
-  let total = 0;
+  const parts = new Chunks();
   for (let at = 0; at < instructions.length;) {
+    if (at + instructionBytes > instructions.length) throw new Error('the difference is cut off');
     const added = instructions.readUInt32BE(at);
     const copied = instructions.readUInt32BE(at + 4);
     const from = instructions.readUInt32BE(at + 8);
     at += instructionBytes + added;
-    total += added + copied;
-    if (at > instructions.length || from + copied > base.length || total > bytesMax)
+    // Only the first and the last instruction copy less than a block.
+    const isIdle = copied < blockBytes && at > instructionBytes + added && at < instructions.length;
+    if (
+      at > instructions.length ||
+      from + copied > base.length ||
+      parts.bytes + added + copied > bytesMax ||
+      isIdle
+    )
       throw new Error('the difference does not fit the previous response');
-    parts.push(instructions.subarray(at - added, at), base.subarray(from, from + copied));
+    if (added > 0) parts.push(instructions.subarray(at - added, at));
+    parts.push(base.subarray(from, from + copied));
   }
-  return Buffer.concat(parts, total);
+  return Buffer.concat(parts.take());
 }
 
 /** A hash table of the base's blocks. A slot has the block's offset plus one, 0 for no block, or -1 for several. */

@@ -59,6 +59,10 @@ const frameBytesMax = 2 * 1024 * 1024;
 const prefixBytes = 9;
 /** The socket gets about this much at a time. The rest waits as references to bodies, which many responses may share. */
 const writeBytes = 128 * 1024;
+/** Estimated memory for a part of a frame that waits, besides its bytes. */
+const partBytes = 128;
+/** After so many frames, other connections are served first. Node would read 160,000 short ones without a pause. */
+const framesPerTurn = 1024;
 
 export interface FramesOptions {
   /** `head` is JSON, or '' for a frame without one. */
@@ -77,6 +81,8 @@ export class Frames {
   readonly #unsent: Uint8Array[] = [];
   #unsentBytes = 0;
   #isDue = false;
+  #frames = 0;
+  #isPausing = false;
 
   constructor(socket: Duplex, options: FramesOptions) {
     this.#socket = socket;
@@ -114,7 +120,15 @@ export class Frames {
       const head = bytes.toString('utf8', prefixBytes, bodyAt);
       this.#options.receive(bytes.readUInt8(0), bytes.readUInt32BE(1), head, bytes.subarray(bodyAt));
       if (this.#socket.destroyed) return;
+      this.#frames += 1;
     }
+    if (this.#frames < framesPerTurn || this.#isPausing) return;
+    this.#isPausing = true;
+    this.#throttle();
+    setImmediate(() => {
+      [this.#frames, this.#isPausing] = [0, false];
+      this.#throttle();
+    });
   };
 
   readonly #flush = (): void => {
@@ -126,9 +140,14 @@ export class Frames {
       this.#unsentBytes -= bytes;
       socket.write(Buffer.concat(unsent.splice(0, count), bytes));
     }
-    if (this.#unsentBytes > this.#options.backlogBytesMax) socket.pause();
-    else if (socket.isPaused()) socket.resume();
+    this.#throttle();
   };
+
+  #throttle(): void {
+    const backlog = this.#unsentBytes + partBytes * this.#unsent.length;
+    if (this.#isPausing || backlog > this.#options.backlogBytesMax) this.#socket.pause();
+    else if (this.#socket.isPaused()) this.#socket.resume();
+  }
 }
 
 /** Undefined: the text is not JSON. */

@@ -3,6 +3,8 @@ import { ByteBudget } from '../../../src/kernel/byte-budget.ts';
 import { PlainRequest } from '../plain/plain-request.ts';
 import type { HttpRequest } from '../exchange.ts';
 import { assert } from '../../../src/kernel/assert.ts';
+import { Chunks } from '../../../src/kernel/chunks.ts';
+import { DirectRequest } from './direct-request.ts';
 
 export type BodyOutcome =
   | { readonly kind: 'body'; readonly body: Uint8Array }
@@ -24,6 +26,9 @@ export const smallBodyBytesMax = 1024 * 1024;
 
 /** For the bytes beyond that size, of all bodies that are being received. */
 const receiving = new ByteBudget(128 * 1024 * 1024);
+
+/** Each grant is an object, so a small chunk does not get its own. */
+const grantBytesMin = 16 * 1024;
 
 const none = new Uint8Array();
 
@@ -51,13 +56,15 @@ export function readBody(req: HttpRequest, bytesMax: number, done: (outcome: Bod
     done({ kind: 'body', body: none });
     return;
   }
-  let chunks: Uint8Array[] = [];
+  const chunks = new Chunks();
   let bytes = 0;
   let finished = false;
   let isBusy = false;
+  /** The bytes that `receiving` has granted, and those that need no grant. */
+  let allowed = smallBodyBytesMax;
   const releases: (() => void)[] = [];
   const discard = (): void => {
-    chunks = [];
+    chunks.take();
     for (const release of releases.splice(0)) release();
   };
   const finish = (outcome: BodyOutcome): void => {
@@ -71,14 +78,17 @@ export function readBody(req: HttpRequest, bytesMax: number, done: (outcome: Bod
       if (bytes > bytesMax) finish({ kind: 'too-large', bytes });
       else if (isBusy) finish({ kind: 'busy' });
       else {
-        const body = chunks.length === 1 ? (chunks[0] as Uint8Array) : Buffer.concat(chunks);
+        const pieces = chunks.take();
+        const body = pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces);
         finish({ kind: 'body', body });
       }
       return;
     }
     bytes += chunk.length;
-    if (bytes > smallBodyBytesMax && bytes <= bytesMax && !isBusy && !finished) {
-      const release = receiving.take(chunk.length);
+    if (bytes > allowed && bytes <= bytesMax && !isBusy && !finished) {
+      const more = Math.max(bytes - allowed, grantBytesMin);
+      allowed += more;
+      const release = receiving.take(more);
       if (release === undefined) isBusy = true;
       else releases.push(release);
     }
@@ -90,28 +100,4 @@ export function readBody(req: HttpRequest, bytesMax: number, done: (outcome: Bod
   if (req instanceof DirectRequest && req.divert(take)) return;
   req.on('data', take);
   req.on('end', () => take(null));
-}
-
-/**
- * A request whose body can bypass Node's stream: the parser hands each chunk to a function. A stream would buffer
- * the body and spend several events on it, though nearly every body arrives in one piece.
- */
-export class DirectRequest extends IncomingMessage {
-  #take: ((chunk: Uint8Array | null) => void) | undefined;
-
-  /**
-   * Sends all chunks to `take`, `null` at the end. Returns false when the stream holds data already; then the body
-   * must be read from there.
-   */
-  divert(take: (chunk: Uint8Array | null) => void): boolean {
-    if (this.complete || this.readableLength > 0) return false;
-    this.#take = take;
-    return true;
-  }
-
-  override push(chunk: Uint8Array | null, encoding?: BufferEncoding): boolean {
-    if (this.#take === undefined) return super.push(chunk, encoding);
-    this.#take(chunk);
-    return true;
-  }
 }

@@ -9,6 +9,7 @@ import type { AnswerSteps, Piece, StoredBody } from '../../wire/http.ts';
 import { abandon, joined, take, type Taken } from '../../wire/take-answer.ts';
 import { NamelessFile } from './nameless-file.ts';
 import { unpooled } from '../../wire/unpooled.ts';
+import { Chunks } from '../../../src/kernel/chunks.ts';
 
 export interface BodyStoreOptions {
   /** Where bodies go for which memory has no room. It is created with the first of them. */
@@ -33,6 +34,9 @@ export type KeepBody = (chunks: AsyncIterable<Uint8Array>) => Promise<Result<Kep
 /** What all readers of files together hold in memory, in bytes: thousands of clients may be slow at the same time. */
 const readBytesMax = 16 * 1024 * 1024;
 const [chunkBytesMin, chunkBytesMax] = [16 * 1024, 512 * 1024];
+
+/** Smaller chunks are joined before they are stored, because only their bytes count against the memory. */
+const pieceBytesMin = 16 * 1024;
 
 const task = 'making a long response';
 
@@ -66,20 +70,21 @@ export class BodyStore {
 
   readonly keep: KeepBody = async (chunks) => {
     const stored = new Body(this);
-    const waiting: Uint8Array[] = [];
+    const waiting = new Chunks();
+    const append = async (): Promise<void> => {
+      for (const text of waiting.take()) await stored.append({ text, isShared: false });
+    };
     let bytes = 0;
     try {
       for await (const chunk of chunks) {
         waiting.push(chunk);
         bytes += chunk.length;
-        if (bytes <= this.#shortBytesMax) continue;
-        for (const text of waiting.splice(0)) {
-          const problem = await problemOf(stored.append({ text, isShared: false }));
-          if (problem !== undefined) return err(problem);
-        }
+        if (bytes <= this.#shortBytesMax || waiting.bytes < pieceBytesMin) continue;
+        const problem = await problemOf(append());
+        if (problem !== undefined) return err(problem);
       }
-      if (bytes <= this.#shortBytesMax) return ok({ body: unpooled(Buffer.concat(waiting)) });
-      const problem = await problemOf(stored.end());
+      if (bytes <= this.#shortBytesMax) return ok({ body: unpooled(Buffer.concat(waiting.take())) });
+      const problem = await problemOf(append().then(() => stored.end()));
       if (problem !== undefined) return err(problem);
       stored.hold();
       return ok({ body: Buffer.alloc(0), stored });

@@ -1,7 +1,6 @@
 import { countReply } from '../records/count-client.ts';
 import { ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
 import { gzip } from 'node:zlib';
 import { MultiplexedResponse } from '../multiplex/response.ts';
 import { headerOf, withoutHeaders } from '../../proxy/replies.ts';
@@ -14,6 +13,7 @@ import { sendChunks } from './send-chunks.ts';
 import type { SharedAnswer } from '../../watch/live-queries.ts';
 import type { HttpRequest, HttpResponse } from '../exchange.ts';
 import { assert } from '../../../src/kernel/assert.ts';
+import { wholeBody } from '../../proxy/bodies.ts';
 
 /** Smaller bodies are not compressed (as in Consul since 1.9). */
 export const gzipBytesMin = 1400;
@@ -149,7 +149,7 @@ function sendProxied(res: HttpResponse, { status, headers, body }: ProxiedReply)
     const others = withoutHeaders(headers, ownHeaders);
     const sendWhole = (whole: Uint8Array): void => send(res, status, others, whole, whole.length);
     if (body instanceof Uint8Array) sendWhole(body);
-    else buffer(body).then(sendWhole, () => res.destroy());
+    else wholeBody(body, Infinity).then(sendWhole, () => res.destroy());
     return;
   }
   if (res instanceof MultiplexedResponse) {
