@@ -29,6 +29,7 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     growth: 'bench/growth/run.ts',
     large: 'bench/large/run.ts',
     migration: 'bench/migration/run.ts',
+    parsers: 'bench/parsers/run.ts',
     soak: 'bench/soak.ts',
     start: 'bench/start.ts',
     wan: 'bench/wan/run.ts',

@@ -65,7 +65,7 @@ async function unpack(
   directory: string | undefined,
 ): Promise<void> {
   for await (const entry of tar) {
-    const { name, size = 0, type } = entry.header;
+    const { name, size, type } = entry.header;
     const content = entry as AsyncIterable<Buffer>;
     const hash = createHash('sha256');
     if (found.sums.has(name)) throw new ArchiveError(`${name} is twice in the snapshot`);

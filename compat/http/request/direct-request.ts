@@ -45,7 +45,7 @@ export class DirectRequest extends IncomingMessage {
 
   override _read(size: number): void {
     this.#isRead = this.#wantsMore = true;
-    // This resumes the socket.
+    // oxlint-disable-next-line eslint/no-underscore-dangle -- the documented method of a stream; it resumes the socket
     if (!this.#isPausing) super._read(size);
     this.#release();
   }
