@@ -75,7 +75,7 @@ export const worstInputs: readonly Worst[] = [
   ],
   ['filter', 'many errors', () => filled(8 * KiB, '', raw`a=="\q" or `, 'a==1')],
   ['regular expression', 'Unicode classes', () => `(?i)${raw`\p{Ll}`.repeat(60)}`],
-  ['regular expression', 'a repeated Unicode class', () => raw`^\pL{990}$`],
+  ['regular expression', 'a repeated Unicode class', () => raw`^\pL{470}$`],
   ['regular expression', 'repetitions', () => '(?:abc){0,1000}'],
   ['regular expression', 'many groups', () => '(.?)'.repeat(490)],
   ['query template', 'many lines', () => filled(512 * KiB, '', '${name.full}\n')],

@@ -69,13 +69,17 @@ const bytesAfterTag = [
   0, 0, 0, 0, 1, 2, 4, 1, 2, 4, 4, 8, 1, 2, 4, 8, 1, 2, 4, 8, 2, 3, 5, 9, 17, 1, 2, 4, 2, 4, 2, 4,
 ];
 
+const cutOff = 'the last record is cut off';
+
 /** Where the MessagePack value that begins at `start` ends. The decoder does not tell. */
 function endOfValue(bytes: Buffer, start: number): number {
   let at = start;
   for (let values = 1; values > 0; values--) {
-    const tag = bytes.readUInt8(at++);
+    const tag = bytes[at++];
+    if (tag === undefined) throw new RangeError(cutOff);
     if (tag < 0x80 || tag >= 0xe0) continue;
     const width = bytesAfterTag[tag - 0xc0] ?? 0;
+    if (at + width > bytes.length) throw new RangeError(cutOff);
     const length = (): number => bytes.readUIntBE(at, width);
     if (tag < 0x90) values += 2 * (tag - 0x80);
     else if (tag < 0xa0) values += tag - 0x90;
@@ -86,7 +90,7 @@ function endOfValue(bytes: Buffer, start: number): number {
     else if (tag >= 0xc7 && tag <= 0xc9) at += length() + 1;
     at += width;
   }
-  if (at > bytes.length) throw new RangeError('the last record is cut off');
+  if (at > bytes.length) throw new RangeError(cutOff);
   return at;
 }
 

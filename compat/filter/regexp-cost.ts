@@ -23,6 +23,8 @@ const classItem = new RegExp(
 const foldedMax = 0x1e943;
 /** For a table such as `\pL`, which has up to 700 ranges. */
 const tableSteps = 5000;
+/** Each repetition of such a class may copy all its ranges. */
+const largeClassLength = 20;
 
 /** Estimates from above what it costs to compile a pattern in Go's syntax. The pattern may be invalid. */
 export function regexpCost(pattern: string): RegexpCost {
@@ -47,6 +49,7 @@ export function regexpCost(pattern: string): RegexpCost {
     at += 1;
   };
   while (at < pattern.length) {
+    const stepsBefore = classSteps;
     const { 0: text, groups: { quoted, flags, low, high = low } = {} } = next(token);
     // A repetition after these applies to what precedes them.
     if (flags !== undefined || quoted === String.raw`\Q\E`) continue;
@@ -62,7 +65,7 @@ export function regexpCost(pattern: string): RegexpCost {
       const times = Math.max(1, Number(low), Number(high));
       [length, last] = [length - last, times > 1000 ? last : (last + 1) * times];
     } else if ('*+?'.includes(text)) [length, last] = [length - last, last + 2];
-    else last = quoted?.length ?? 1;
+    else last = quoted?.length ?? (classSteps - stepsBefore >= tableSteps ? largeClassLength : 1);
     length += last;
   }
   return { expandedLength: outer.reduce((sum, each) => sum + each, length), classSteps };

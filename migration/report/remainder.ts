@@ -10,7 +10,9 @@ import { staleRate } from './staleness.ts';
 /** Whether everything that `inner` counted is also counted in `outer`, which covers more time. */
 export function contains(outer: Report, inner: Report): boolean {
   const [a, b] = [outer.run, inner.run];
-  const gatewaysOf = ({ gateways = [] }: Report): readonly string[] => gateways.map(({ id }) => id);
+  const gateways = new Set(outer.gateways?.map(({ id }) => id));
+  const restarts = new Set(b.window?.restarts.map(({ at }) => at));
+  const outerPrefix = sameRowIn(outer.prefixes);
   return (
     a.mode === 'shadow' &&
     b.mode === 'shadow' &&
@@ -21,12 +23,10 @@ export function contains(outer: Report, inner: Report): boolean {
     JSON.stringify(a.scope) === JSON.stringify(b.scope) &&
     // A restart of the window in between would have removed a part of `inner` from `outer`.
     (a.window?.kind === 'chosen' ||
-      (a.window?.restarts ?? []).every(
-        ({ at }) => at <= b.startedAt || b.window?.restarts.some((each) => each.at === at),
-      )) &&
-    gatewaysOf(inner).every((id) => gatewaysOf(outer).includes(id)) &&
+      (a.window?.restarts ?? []).every(({ at }) => at <= b.startedAt || restarts.has(at))) &&
+    (inner.gateways ?? []).every(({ id }) => gateways.has(id)) &&
     inner.prefixes.every((row) => {
-      const same = sameRow(outer.prefixes, row);
+      const same = outerPrefix(row);
       return same !== undefined && same.compared >= row.compared && same.persistent >= row.persistent;
     })
   );
@@ -45,6 +45,7 @@ export function remainder(outer: Report, inner: Report): Report {
     at === undefined || at > part.finishedAt || at < part.startedAt;
   const rest = <Name extends keyof Report>(name: Name): Report[Name] =>
     countersLess(outer[name], inner[name]);
+  const innerPrefix = sameRowIn(inner.prefixes);
   const totals = countedLess(outer.totals, inner.totals);
   const histograms = inner.histograms && rest('histograms');
   const load = { readsPerSecond: perSecond('reads'), writesPerSecond: perSecond('writes') };
@@ -58,7 +59,7 @@ export function remainder(outer: Report, inner: Report): Report {
       sweeps: (outer.coverage.sweeps ?? []).filter((sweep) => isLater(sweep.finishedAt)),
     },
     totals: { ...totals, firstLook: histograms && staleRate(histograms.staleness) },
-    prefixes: outer.prefixes.map((row) => countedLess(row, sameRow(inner.prefixes, row))),
+    prefixes: outer.prefixes.map((row) => countedLess(row, innerPrefix(row))),
     endpoints: rest('endpoints'),
     responses: rest('responses')?.filter(({ count }) => count > 0),
     subjects: subjectsLess(outer.subjects, inner.subjects),
@@ -86,8 +87,10 @@ const labels = ['gateway', 'kind', 'prefix', 'phase', 'endpoint', 'outcome', 'by
 /** Subtracts the counters, histograms and rates at any depth. */
 function countersLess<T>(all: T, part: T | undefined): T {
   if (typeof all !== 'object' || all === null || part === undefined || part === null) return all;
-  if (Array.isArray(all))
-    return all.map((row: object) => countersLess(row, sameRow(part as object[], row))) as T;
+  if (Array.isArray(all)) {
+    const sameRow = sameRowIn(part as object[]);
+    return all.map((row: object) => countersLess(row, sameRow(row))) as T;
+  }
   if ('buckets' in all) return histogramLess(all as T & ReportHistogram, part as T & ReportHistogram) as T;
   const [x, y] = [all, part] as [Partial<ReportRate>, Partial<ReportRate>];
   if (x.hits !== undefined) return rateOf(less(x.hits, y.hits), less(x.of, y.of)) as T;
@@ -121,8 +124,11 @@ function less(all = 0, part = 0): number {
   return Math.max(0, all - part);
 }
 
-function sameRow<T extends object>(rows: readonly T[], row: T): T | undefined {
-  return rows.find((each) => labels.every((name) => each[name as keyof T] === row[name as keyof T]));
+/** Returns the function that finds the first of these rows with the same labels as a given one. */
+function sameRowIn<T extends object>(rows: readonly T[]): (row: T) => T | undefined {
+  const keyOf = (row: T): string => JSON.stringify(labels.map((name) => row[name as keyof T]));
+  const byKey = new Map(rows.toReversed().map((row) => [keyOf(row), row]));
+  return (row) => byKey.get(keyOf(row));
 }
 
 export function subjectsLess(outer: Subjects | undefined, inner: Subjects | undefined): Subjects | undefined {

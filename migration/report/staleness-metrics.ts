@@ -35,16 +35,31 @@ export function slowdownOf({ histograms: a }: Report, { histograms: b }: Report)
   return both < slowdownMin ? 1 : Math.min(both, slowdownMax);
 }
 
+type Gateways = NonNullable<Report['gateways']>;
+
+const gatewaysByName = new WeakMap<Gateways, ReadonlyMap<string, Gateways[number]>>();
+
+function gatewayNamed(gateways: Gateways | undefined, name: string): Gateways[number] | undefined {
+  if (gateways === undefined) return undefined;
+  const byName =
+    gatewaysByName.get(gateways) ?? new Map(gateways.toReversed().map((each) => [each.name, each]));
+  gatewaysByName.set(gateways, byName);
+  return byName.get(name);
+}
+
 /** After a cutover: the first report's round trip from a gateway to the farthest one that now makes changes. Otherwise 0. */
 export function predictedMs(a: Report, b: Report, gateway: string): number {
   const isOwned = ({ phase }: { readonly phase: string }): boolean =>
     phase === 'cutover' || phase === 'final';
   const [were, are] = [a, b].map(({ run }) => run.phases?.filter(isOwned).length ?? 0) as [number, number];
-  const [before, after] = [a, b].map(({ gateways }) => gateways?.find(({ name }) => name === gateway)?.peers);
-  const owners = before?.filter(({ name }) =>
-    after?.some((each) => each.name === name && each.changedAt > b.run.startedAt),
+  const [before, after] = [a, b].map(({ gateways }) => gatewayNamed(gateways, gateway)?.peers);
+  const changing = new Set(
+    after?.filter(({ changedAt }) => changedAt > b.run.startedAt).map(({ name }) => name),
   );
-  const ms = Math.max(0, ...(owners ?? []).map(({ roundTripMs }) => roundTripMs));
+  const ms = (before ?? []).reduce(
+    (most, { name, roundTripMs }) => (changing.has(name) ? Math.max(most, roundTripMs) : most),
+    0,
+  );
   return are > were && ms >= farMs ? ms : 0;
 }
 
@@ -58,7 +73,7 @@ export function stalenessChangesOf(a: Report, b: Report, limits: DiffLimits): Om
       (ms) => riseOf(from, ms / 2, to, ms * slowdown + allowedMs) > (ms < 1000 ? riseMin : effectMin),
     );
   const places = (b.gateways ?? []).flatMap(({ name, arrivals: to }) => {
-    const from = a.gateways?.find((each) => each.name === name)?.arrivals;
+    const from = gatewayNamed(a.gateways, name)?.arrivals;
     return from && to ? { name, from, to, allowedMs: predictedMs(a, b, name) } : [];
   });
   const late = places.filter(({ from, to, allowedMs }) => isLater(from, to, allowedMs));
@@ -84,8 +99,9 @@ export function stalenessChangesOf(a: Report, b: Report, limits: DiffLimits): Om
     const title = `time until changes reach ${shown.name}, p99`;
     metrics.push({ name: 'spread', title, ...judge(shown.from, shown.to, p99, late.length > 0, isLater) });
   }
+  const isLate = new Set(late);
   const moved = places
-    .filter((each) => each.allowedMs > 0 && !late.includes(each))
+    .filter((each) => each.allowedMs > 0 && !isLate.has(each))
     .filter(({ from, to, allowedMs: ms }) => isStaler(x, y) || riseOf(from, ms / 4, to, ms / 4) > 0);
   return {
     metrics: metrics.map((each) => (each.verdict === 'worse' ? { ...each, cause } : each)),

@@ -52,6 +52,7 @@ describe('a regular expression', () => {
 
   test.each([
     String.raw`(?i)^[a-zа-я\x{4e00}-\x{9fa5}\p{Greek}]+$`,
+    String.raw`^[\pL\pN_-]{1,255}$`,
     String.raw`(?i)[\x{80}-\x{10ffff}]`,
     `^(${Array(30).fill('[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{12}').join('|')})$`,
     `^(${Array.from({ length: 500 }, (_, n) => `web-node-${n}`).join('|')})$`,

@@ -221,6 +221,8 @@ function readReport(input: Buffer): Outcome {
   for (const [a, b] of [
     [baseline, report],
     [report, baseline],
+    [report, { ...report, run: { ...report.run, id: 'another' } }],
+    [report, { ...report, run: { ...report.run, durationMs: report.run.durationMs + 1 } }],
   ] as const) {
     const comparison = compareReports(a, b, defaultThresholds, { force: true });
     texts.push(comparisonText(comparison), diffHtml(comparison, ...windowsOf(a, b)));

@@ -88,7 +88,7 @@ export function withLongList(path: Path, bytes: number): Buffer {
     const next = (n: number): Json => (path.at(-1) === 'buckets' ? [n, 0] : (JSON.parse(renamed(n)) as Json));
     return [
       ...(list as Json[]),
-      ...Array.from({ length: bytes / Math.max(item.length + 6, 30) }, (_, n) => next(n)),
+      ...Array.from({ length: bytes / Math.max(item.length + 6, 12) }, (_, n) => next(n)),
     ];
   };
   return changed([[path, lengthened]]);
