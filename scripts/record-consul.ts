@@ -4,6 +4,7 @@ import { keyOf, writeRecording } from '../test/conformance/recording.ts';
 import { type Run, runScenario } from '../test/conformance/run-scenario.ts';
 import type { Suite } from '../test/conformance/scenario.ts';
 import { clean, groupsOf, sideOf, startFor } from '../test/conformance/sides.ts';
+import { recordUnknownFields } from '../test/conformance/unknown-fields.ts';
 import { consulVersion, startRealConsul } from '../test/support/real-consul.ts';
 
 // CONSUL_BIN=/path/to/consul npm run record [-- SUITE...]
@@ -40,14 +41,19 @@ async function record(suite: Suite): Promise<void> {
   console.log(`${suite.name}: recorded ${runs.size} scenarios at Consul ${consulVersion()}`);
 }
 
-const all: readonly Suite[] = Object.values(suites);
+const recorders = new Map([
+  ...Object.values(suites).map((suite: Suite) => [suite.name, () => record(suite)] as const),
+  ['unknown-fields', recordUnknownFields],
+]);
 const names = process.argv.slice(2);
-const unknown = names.find((name) => !all.some((suite) => suite.name === name));
+const unknown = names.find((name) => !recorders.has(name));
 if (unknown !== undefined) {
-  console.error(`There is no suite "${unknown}". The suites are ${all.map(({ name }) => name).join(', ')}.`);
+  console.error(`There is no suite "${unknown}". The suites are ${[...recorders.keys()].join(', ')}.`);
   process.exit(2);
 }
 // Agents do not keep this process alive, not even while it waits for one to stop.
 const keepAlive = setInterval(() => {}, 1000);
-await Promise.all(all.filter(({ name }) => names.length === 0 || names.includes(name)).map(record));
+await Promise.all(
+  [...recorders].filter(([name]) => names.length === 0 || names.includes(name)).map(([, run]) => run()),
+);
 clearInterval(keepAlive);

@@ -5,8 +5,9 @@ import { canonicalSessionId } from '../../src/state/sessions/id.ts';
 import { isIdentityName } from './identities.ts';
 import { distinctTemplatedPolicies, mergedServiceIdentities } from './synthetic-policies.ts';
 import { templateProblem } from './templates.ts';
+import { unknownFieldProblem, type BodyForm } from '../wire/body-shape.ts';
 import { nsPerSecond } from '../wire/go-duration.ts';
-import { GoFields, isJsonObject, type JsonValue } from '../wire/go-json.ts';
+import { GoFields, type JsonValue } from '../wire/go-json.ts';
 import { failure, type Reply } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 
@@ -15,70 +16,14 @@ import { decodeJsonBody } from '../wire/json-body.ts';
 /** Consul's lower limit for the life of a token that expires. */
 export const lifeNsMin = 60 * nsPerSecond;
 
-const links = ['ID', 'Name'];
-const grantFields = ['Policies', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies'];
-/** What answers show beside that; clients send a whole answer back to change it. */
-const shownFields = ['CreateIndex', 'ModifyIndex', 'Hash'];
-
-export const bodyFields = {
-  token: [
-    ...[
-      'AccessorID',
-      'SecretID',
-      'ID',
-      'Name',
-      'Description',
-      ...grantFields,
-      'Roles',
-      'Local',
-      'AuthMethod',
-      'Rules',
-    ],
-    'ExpirationTime',
-    'ExpirationTTL',
-    'CreateTime',
-    'Legacy',
-    ...shownFields,
-  ],
-  policy: ['ID', 'Name', 'Description', 'Rules', 'Datacenters', ...shownFields],
-  role: ['ID', 'Name', 'Description', ...grantFields, ...shownFields],
-  authMethod: [
-    'Name',
-    'Type',
-    'DisplayName',
-    'Description',
-    'MaxTokenTTL',
-    'TokenLocality',
-    'TokenNameFormat',
-    'Config',
-    ...shownFields,
-  ],
-  bindingRule: [
-    'ID',
-    'Description',
-    'AuthMethod',
-    'Selector',
-    'BindType',
-    'BindName',
-    'BindVars',
-    ...shownFields,
-  ],
-  login: ['AuthMethod', 'BearerToken', 'Meta'],
-} as const;
-
-/** Reads a JSON body. `what` begins the refusal. A field that there is not is refused: it may be one that takes rights away. */
-export function decodeAclBody(
-  body: Uint8Array,
-  what: string,
-  known: readonly string[],
-): Result<GoFields, Reply> {
+/** Reads a JSON body. An unknown field is refused, because it may be meant to take permissions away. */
+export function decodeAclBody(body: Uint8Array, form: BodyForm): Result<GoFields, Reply> {
   const parsed = decodeJsonBody(body);
-  if (!parsed.ok) return err(failure(400, `${what}: ${parsed.error}`));
+  if (!parsed.ok) return err(failure(400, `${form.failed}: ${parsed.error}`));
+  const unknown = unknownFieldProblem(parsed.value, form);
+  if (unknown !== undefined) return err(failure(400, unknown));
   const fields = new GoFields(parsed.value, '');
-  const names = isJsonObject(parsed.value) ? Object.keys(parsed.value) : [];
-  const stranger = names.find((name) => !known.some((each) => each.toLowerCase() === name.toLowerCase()));
-  if (stranger !== undefined) fields.fail(`json: unknown field ${JSON.stringify(stranger)}`);
-  return fields.problem === undefined ? ok(fields) : err(failure(400, `${what}: ${fields.problem}`));
+  return fields.problem === undefined ? ok(fields) : err(failure(400, `${form.failed}: ${fields.problem}`));
 }
 
 /** The accessor ID of a new token, and its spelling. */
@@ -119,7 +64,7 @@ export function bindingRuleOf(item: GoFields): AclBindingRule {
 
 export function linksOf(fields: GoFields, name: 'Policies' | 'Roles'): readonly AclLink[] {
   return itemsOf(fields, name, (item) => {
-    const [id = '', called = ''] = links.map((each) => item.string(each));
+    const [id = '', called = ''] = ['ID', 'Name'].map((each) => item.string(each));
     return { id, name: called };
   });
 }

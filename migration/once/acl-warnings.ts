@@ -1,6 +1,7 @@
 import { askJson } from '../../compat/acl/login/ask-json.ts';
 import { LoginMethods } from '../../compat/acl/login/login-methods.ts';
-import { bindingRuleOf, bodyFields } from '../../compat/acl/decode-entries.ts';
+import { aclBodies } from '../../compat/acl/body-forms.ts';
+import { bindingRuleOf } from '../../compat/acl/decode-entries.ts';
 import { GoFields, renderJson } from '../../compat/wire/go-json.ts';
 import { unknownFields } from '../consul/rules/unkept-fields.ts';
 import { policyWarning } from '../../compat/acl/rules.ts';
@@ -28,12 +29,17 @@ export function aclWarnings(lists: Lists): readonly string[] {
   ];
 }
 
+/** In lower case. Consul's lists also show some fields that it does not accept in a request. */
+function namesOf({ shape }: (typeof aclBodies)[keyof typeof aclBodies]): readonly string[] {
+  return [...shape.fields.keys(), 'id', 'legacy', 'hash'];
+}
+
 const knownFields: readonly (readonly [keyof Lists, noun: string, readonly string[]])[] = [
-  ['Policies', 'policies', bodyFields.policy],
-  ['Roles', 'roles', bodyFields.role],
-  ['Tokens', 'tokens', bodyFields.token],
-  ['AuthMethods', 'auth methods', bodyFields.authMethod],
-  ['BindingRules', 'binding rules', bodyFields.bindingRule],
+  ['Policies', 'policies', namesOf(aclBodies.policy)],
+  ['Roles', 'roles', namesOf(aclBodies.role)],
+  ['Tokens', 'tokens', namesOf(aclBodies.token)],
+  ['AuthMethods', 'auth methods', namesOf(aclBodies.authMethod)],
+  ['BindingRules', 'binding rules', namesOf(aclBodies.bindingRule)],
 ];
 
 const knownOfGrants: Readonly<Record<string, readonly string[]>> = {
@@ -48,7 +54,7 @@ const knownOfGrants: Readonly<Record<string, readonly string[]>> = {
 function unkeptWarnings(lists: Lists): readonly string[] {
   return knownFields.flatMap(([table, noun, known]) => {
     const fields = lists[table].flatMap((entry) => [
-      ...unknownFields(entry, known),
+      ...unknownFields(entry, []).filter((name) => !known.includes(name.toLowerCase())),
       ...Object.entries(knownOfGrants).flatMap(([list, ofGrant]) =>
         listOf(entry[list]).flatMap((grant) =>
           unknownFields(grant, ofGrant).map((field) => `${list}.${field}`),

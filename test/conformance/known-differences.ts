@@ -56,14 +56,6 @@ export const knownDifferences = {
     why: "These texts come from Go's decoder and change with Go's version.",
     everywhere: true,
   },
-  'unknown-fields': {
-    area: 'Errors',
-    subject:
-      'A field that Consul does not know, in the body of a registration, a prepared query or a transaction',
-    consul: 'The request is refused.',
-    gateway: 'The field is ignored.',
-    why: 'Clients for newer versions of Consul send newer fields.',
-  },
   'same-prepared-query': {
     area: 'Prepared queries',
     subject: 'An update that changes nothing',

@@ -5,7 +5,8 @@ import { isJsonObject, renderJson, type JsonValue } from '../../wire/go-json.ts'
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, lifeNsMin, methodFieldsOf } from '../../acl/decode-entries.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
+import { decodeAclBody, lifeNsMin, methodFieldsOf } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
@@ -31,7 +32,7 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
 
 async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { rest, body, query } = request;
-  const decoded = decodeAclBody(body, 'AuthMethod decoding failed', bodyFields.authMethod);
+  const decoded = decodeAclBody(body, aclBodies.authMethod);
   if (!decoded.ok) return decoded.error;
   const fields = decoded.value;
   const given = fields.string('Name');

@@ -4,7 +4,8 @@ import { bindingRuleJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, sameId } from '../../acl/decode-entries.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
+import { decodeAclBody, sameId } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
@@ -37,7 +38,7 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
 async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { rest: id, body, query } = request;
   const { view } = context;
-  const decoded = decodeAclBody(body, 'BindingRule decoding failed', bodyFields.bindingRule);
+  const decoded = decodeAclBody(body, aclBodies.bindingRule);
   if (!decoded.ok) return decoded.error;
   const fields = decoded.value;
   const given = fields.string('ID');

@@ -28,6 +28,7 @@ import {
   refusedWrite,
   removing,
 } from './common.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
 import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
@@ -37,8 +38,6 @@ import type { Route } from '../route.ts';
 
 // Consul's first ACLs, from before 1.4: a token has a type and rules of its own, and its secret is its id. The Go client of
 // 1.8 still has them; Consul 1.11 removed them.
-
-const bodyNames = ['ID', 'Name', 'Type', 'Rules', 'CreateIndex', 'ModifyIndex'];
 
 /** Whether a token has what these endpoints cannot show, and would take away. */
 function isNewer({ legacyType, expiresMs, authMethod, ...token }: AclToken): boolean {
@@ -75,7 +74,7 @@ function infoRoute(request: ApiRequest): RouteResult {
 /** Creates a token, or changes the one whose secret the body names. */
 async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { body, path, query } = request;
-  const decoded = body.length === 0 ? undefined : decodeAclBody(body, 'Request decode failed', bodyNames);
+  const decoded = body.length === 0 ? undefined : decodeAclBody(body, aclBodies.legacyToken);
   if (decoded?.ok === false) return decoded.error;
   const text = (name: string): string => decoded?.value.string(name) ?? '';
   const [given, name, rules, type] = [text('ID'), text('Name'), text('Rules'), text('Type') || 'client'];

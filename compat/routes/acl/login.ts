@@ -20,7 +20,8 @@ import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, needsAclOn, refusedWrite, removing } from './common.ts';
-import { bodyFields, decodeAclBody, tokenNameOf } from '../../acl/decode-entries.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
+import { decodeAclBody, tokenNameOf } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import type { Route } from '../route.ts';
@@ -31,7 +32,7 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   const { view } = context;
   // A binding rule or role that has not arrived may be the one that denies.
   if (!acl.isComplete) return failure(500, `No cluster leader: ${incompleteText}`);
-  const decoded = decodeAclBody(body, 'Failed to decode request body', bodyFields.login);
+  const decoded = decodeAclBody(body, aclBodies.login);
   if (!decoded.ok) return decoded.error;
   const fields = decoded.value;
   const [name, bearer] = [fields.string('AuthMethod'), fields.string('BearerToken')];

@@ -3,7 +3,8 @@ import { canonicalSessionId, uuidProblem } from '../../../src/state/sessions/id.
 import { roleJson } from './json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { changing, listing, needsAcl, refusedWrite, removing, showing } from './common.ts';
-import { bodyFields, decodeAclBody, decodeGrants, sameId } from '../../acl/decode-entries.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
+import { decodeAclBody, decodeGrants, sameId } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
@@ -47,7 +48,7 @@ function readByNameRoute(request: ApiRequest, context: RouteContext): RouteResul
 
 async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { rest: id, body, query } = request;
-  const decoded = decodeAclBody(body, 'Role decoding failed', bodyFields.role);
+  const decoded = decodeAclBody(body, aclBodies.role);
   if (!decoded.ok) return decoded.error;
   const fields = decoded.value;
   const given = fields.string('ID');

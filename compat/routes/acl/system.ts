@@ -10,6 +10,7 @@ import { failure, json, type ApiRequest, type Reply, type RouteResult } from '..
 import { decodeJsonBody } from '../../wire/json-body.ts';
 import { atServer } from './at-server.ts';
 import { changing, needsAclOn, needsAclRead, refusedWrite } from './common.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
 import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
@@ -22,8 +23,7 @@ import { Kind } from '../../../src/state/kinds.ts';
 /** PUT /v1/acl/bootstrap — makes the first token, once for the fleet; it takes no token. */
 async function bootstrapRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { body, query } = request;
-  const decoded =
-    body.length === 0 ? undefined : decodeAclBody(body, 'Bootstrap decoding failed', ['BootstrapSecret']);
+  const decoded = body.length === 0 ? undefined : decodeAclBody(body, aclBodies.bootstrap);
   if (decoded?.ok === false) return decoded.error;
   const secretId = decoded?.value.string('BootstrapSecret') || context.newId();
   if (uuidProblem(secretId) !== undefined) return failure(400, 'BootstrapSecret is not a valid UUID');
@@ -180,8 +180,7 @@ function templateRoute({ rest: name, query }: ApiRequest): RouteResult {
 function previewRoute({ rest: template, body, query }: ApiRequest): RouteResult {
   const held = templates.get(template);
   if (held === undefined) return failure(400, `templated policy ${JSON.stringify(template)} does not exist`);
-  const decoded =
-    body.length === 0 ? undefined : decodeAclBody(body, 'Failed to decode request body', ['Name']);
+  const decoded = body.length === 0 ? undefined : decodeAclBody(body, aclBodies.preview);
   if (decoded?.ok === false) return decoded.error;
   const name = decoded?.value.string('Name') ?? '';
   const problem = templateProblem(template, name);

@@ -20,8 +20,8 @@ import { goTimeMs, parseGoTime } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import { atServer } from './at-server.ts';
 import { changing, tokenListing, needsAcl, needsAclOn, refusedWrite, removing, showing } from './common.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
 import {
-  bodyFields,
   decodeAclBody,
   decodeGrants,
   lifeNsMin,
@@ -143,7 +143,7 @@ function expansion(view: ReadView, token: AclToken, { acl, gateway }: RouteConte
 async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const [id = '', action = ''] = request.rest.split('/');
   if (action === 'clone') return clone(request, context, acl, id);
-  const decoded = decodeAclBody(request.body, 'Token decoding failed', bodyFields.token);
+  const decoded = decodeAclBody(request.body, aclBodies.token);
   if (!decoded.ok) return decoded.error;
   const fields = decoded.value;
   const given = fields.string('AccessorID');
@@ -238,7 +238,7 @@ async function clone(
   acl: AclPort,
   id: string,
 ): Promise<Reply> {
-  const decoded = decodeAclBody(body, 'Token decoding failed', bodyFields.token);
+  const decoded = decodeAclBody(body, aclBodies.token);
   if (!decoded.ok) return decoded.error;
   if (uuidProblem(id) !== undefined) return failure(500, `failed acl token lookup: ${uuidProblem(id)}`);
   const problem = getAcl(context.view, 'token', id) === undefined ? await acl.catchUp() : undefined;

@@ -1,6 +1,7 @@
 import { agentTokenName } from '../../acl/agent-tokens.ts';
 import { empty, failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { needsAclOn } from '../acl/common.ts';
+import { aclBodies } from '../../acl/body-forms.ts';
 import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AgentRouteContext } from '../context.ts';
 import { needsAgent } from '../../acl/rights.ts';
@@ -9,7 +10,7 @@ import { isUnrestricted } from '../../acl/access-control.ts';
 
 /** PUT /v1/agent/token/:name — sets a token that this gateway itself holds. */
 function setRoute({ rest, body }: ApiRequest, { acl }: AgentRouteContext): RouteResult {
-  const decoded = decodeAclBody(body, 'Request decode failed', ['Token']);
+  const decoded = decodeAclBody(body, aclBodies.agentToken);
   if (!decoded.ok) return decoded.error;
   const secret = decoded.value.string('Token');
   const { problem } = decoded.value;

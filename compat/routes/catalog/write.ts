@@ -10,6 +10,7 @@ import {
   missingServiceName,
   serviceProblems,
   multiError,
+  refuseForeign,
 } from '../../wire/catalog-decode.ts';
 import { GoFields } from '../../wire/go-json.ts';
 import { failure, json, type ApiRequest, type Reply, type RouteResult, type Write } from '../../wire/http.ts';
@@ -101,6 +102,8 @@ export function deregisterRoute(request: ApiRequest, context: RouteContext): Rou
   const body = decodeBody(request, 'structs.DeregisterRequest');
   if (!body.ok) return body.error;
   const fields = body.value;
+  // A node of a peer may have the name of one of this datacenter.
+  refuseForeign(fields);
   const node = fields.string('Node');
   const serviceId = fields.string('ServiceID');
   const checkId = fields.string('CheckID');

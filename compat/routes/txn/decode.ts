@@ -42,8 +42,6 @@ const catalogVerbs: ReadonlySet<string> = new Set([
   'delete-cas',
 ] satisfies readonly CatalogVerb[]);
 
-const opFields: ReadonlySet<string> = new Set(['kv', 'node', 'service', 'check']);
-
 /**
  * The operations of a body, or the reply that refuses it. Operations without any of the four fields are skipped, as
  * in Consul.
@@ -84,10 +82,6 @@ function decodeOp(item: JsonValue, fail: (problem: string) => void): TxnOp | und
   const op = new GoFields(item, 'api.TxnOp');
   if (op.problem !== undefined) fail(op.problem);
   if (!isJsonObject(item)) return undefined;
-  // Unknown fields within an operation are ignored, because newer clients may send them. An unknown kind of
-  // operation must be refused, or the client would believe that it was applied.
-  const stranger = Object.keys(item).find((name) => !opFields.has(name.toLowerCase()));
-  if (stranger !== undefined) fail(`json: unknown field ${JSON.stringify(stranger)}`);
   for (const [name, decode] of decoders) {
     const raw = op.raw(name);
     if (raw === undefined) continue;

@@ -102,11 +102,6 @@ export const agentChecks: Area = {
         { Name: 'x', TTL: '10s', Foo: 1 },
         {
           expect: { status: 400, body: 'Request decode failed: json: unknown field "Foo"' },
-          differs: {
-            id: 'unknown-fields',
-            at: ['status', 'body', 'header'],
-            gateway: { status: 200, body: '' },
-          },
         },
       ),
       deregister('x'),

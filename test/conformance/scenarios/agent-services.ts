@@ -198,16 +198,9 @@ export const agentServices: Area = {
         { Name: 'x', Foo: 1 },
         {
           expect: { status: 400, body: 'Request decode failed: json: unknown field "Foo"' },
-          differs: {
-            id: 'unknown-fields',
-            at: ['status', 'body', 'header'],
-            gateway: { status: 200, body: '' },
-          },
         },
       ),
-      deregister('x', {
-        differs: { id: 'unknown-fields', at: ['status', 'body', 'header'], gateway: { status: 200 } },
-      }),
+      deregister('x'),
     ),
     scenario(
       'an unknown service is refused',

@@ -111,33 +111,18 @@ export const catalogErrors: Area = {
         { Node: 'e3', Address: '10.0.0.3', Foo: 1 },
         {
           expect: { status: 400, body: 'Request decode failed: json: unknown field "Foo"' },
-          differs: {
-            id: 'unknown-fields',
-            at: ['status', 'body', 'header'],
-            gateway: { status: 200, body: 'true' },
-          },
         },
       ),
       deregister(
         { Node: 'e3', Foo: 1 },
         {
           expect: { status: 400, body: 'Request decode failed: json: unknown field "Foo"' },
-          differs: {
-            id: 'unknown-fields',
-            at: ['status', 'body', 'header'],
-            gateway: { status: 200, body: 'true' },
-          },
         },
       ),
       register(
         { Node: 'e3', Address: '10.0.0.3', WriteRequest: { Token: '' } },
         {
           expect: { status: 400, body: 'Request decode failed: json: unknown field "WriteRequest"' },
-          differs: {
-            id: 'unknown-fields',
-            at: ['status', 'body', 'header'],
-            gateway: { status: 200, body: 'true' },
-          },
         },
       ),
       deregister({ Node: 'e3' }),

@@ -44,7 +44,6 @@ export const transactionErrors: Area = {
       }),
       put('/v1/txn', '[{"KV":{"Verb":"check-not-exists","Key":"none","Unknown":1}}]', {
         expect: { status: 400, body: 'unknown field' },
-        differs: { id: 'unknown-fields', at: ['status', 'body', 'header'], gateway: { status: 200 } },
       }),
     ),
     scenario(
