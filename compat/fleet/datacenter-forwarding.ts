@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { nodeHeader, textType, type ApiRequest, type Reply } from '../wire/http.ts';
+import { encodePath } from '../wire/key-path.ts';
 
 // Requests with `?dc=` of another datacenter are sent unchanged to one of its gateways, whose answer goes to the
 // client. So, as in Consul, the indexes in the answer are those of that datacenter.
@@ -46,7 +47,7 @@ export function packRequest(request: ApiRequest, ownNode: string, id?: string): 
   // agent's name is not sent, because another host may have it in that datacenter.
   if (request.method === 'GET') headers[nodeHeader] = encodeURIComponent(ownNode);
   const { raw } = request.query;
-  const url = encodeURI(request.path).replace(/[?#]/g, encodeURIComponent) + (raw === '' ? '' : `?${raw}`);
+  const url = encodePath(request.path) + (raw === '' ? '' : `?${raw}`);
   const body = Buffer.from(request.body).toString('base64');
   return Buffer.from(JSON.stringify({ id, method: request.method, url, headers, body }));
 }

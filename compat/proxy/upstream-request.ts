@@ -1,7 +1,7 @@
 import { anonymousSecret } from '../../src/state/acl/values.ts';
 import { parseGoDuration } from '../wire/go-duration.ts';
 import { nodeHeader, type ApiRequest, type Method } from '../wire/http.ts';
-import { encodeKeyPath } from '../wire/key-path.ts';
+import { encodePath } from '../wire/key-path.ts';
 import { parseIndex } from '../wire/read-options.ts';
 import { clientKey } from '../wire/client-key.ts';
 
@@ -65,7 +65,7 @@ export function upstreamRequest(request: ApiRequest, highest: number): UpstreamR
     headers['x-forwarded-for'] = request.header('x-forwarded-for') ?? request.remoteAddress;
   return {
     method,
-    path: `${encodeKeyPath(request.path)}${raw === '' ? '' : `?${raw}`}`,
+    path: `${encodePath(request.path)}${raw === '' ? '' : `?${raw}`}`,
     headers,
     client: clientKey(
       request.header(nodeHeader),

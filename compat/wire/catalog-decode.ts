@@ -182,6 +182,8 @@ export function serviceProblems(
   if (gatewayKinds.has(kind) && destination !== '') {
     problems.push(`The Proxy.DestinationServiceName configuration is invalid for a ${kind}`);
   }
+  if (native && service.port === 0 && !hasSocket(service) && !hasPorts(service))
+    problems.push('Port or SocketPath must be set for a Connect native service.');
   return problems;
 }
 
@@ -189,6 +191,10 @@ const gatewayKinds: ReadonlySet<string> = new Set(['mesh-gateway', 'ingress-gate
 
 function kindOf(service: ServiceValue): string {
   return (JSON.parse(service.extra) as { Kind?: string }).Kind ?? '';
+}
+
+function hasPorts(service: ServiceValue): boolean {
+  return (JSON.parse(service.extra) as { Ports?: unknown }).Ports !== undefined;
 }
 
 function hasSocket(service: ServiceValue): boolean {

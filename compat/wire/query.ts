@@ -29,6 +29,14 @@ export class Query {
       if (held === undefined) values.set(name, [value]);
       else held.push(value);
     }
+    // In Consul `datacenter` is another name of `dc`, and wins over it.
+    const datacenter = values.get('datacenter')?.[0];
+    if (datacenter) {
+      const others = raw
+        .split('&')
+        .filter((pair) => !/^(?:dc|datacenter)$/.test(unescape(pair.split('=')[0] ?? '') ?? ''));
+      return Query.parse([...others, `dc=${encodeURIComponent(datacenter)}`].join('&'));
+    }
     return (Query.#latest = new Query(raw, values));
   }
 

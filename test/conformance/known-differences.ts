@@ -159,14 +159,6 @@ export const knownDifferences = {
     gateway: 'The list ends after that many keys.',
     why: 'Large trees can then be read in pages.',
   },
-  'escaped-segments': {
-    area: 'KV',
-    subject: 'A path with an empty or dot segment that is escaped, such as `/v1/kv/a%2F%2Fb`',
-    consul: 'The segment is part of the key.',
-    gateway:
-      'The path is redirected to its clean form, as it is without escapes. A transaction can read and write such a key.',
-    why: 'Older versions of Consul redirect too, so a gateway must not forward such a path to them during a migration.',
-  },
   'redirect-status': {
     area: 'Transport',
     subject: 'The status of a redirect to a clean path',
@@ -206,13 +198,6 @@ export const knownDifferences = {
     gateway: 'It is the other way round.',
     why: 'Clients do not read the headers of an error.',
     everywhere: true,
-  },
-  'lenient-registrations': {
-    area: 'Errors',
-    subject: 'A Connect-native service without a port',
-    consul: 'It is refused.',
-    gateway: 'It is stored.',
-    why: 'Older versions of Consul store it, and there is no mesh that would need the port.',
   },
   'refused-read-txn': {
     area: 'Transactions',

@@ -1,9 +1,11 @@
 import { flat } from '../../../src/kernel/flat-text.ts';
+import { keepingSegments } from '../../wire/key-path.ts';
 
 /**
  * What Go's ServeMux and Consul's handlers make of a request path before any route sees it.
  *
- * - `redirect`: the decoded path contained `//`, `.` or `..`. Consul answers 301 to the cleaned path.
+ * - `redirect`: the path contained `//`, `.` or `..` without escapes. Consul redirects to the cleaned path. Escaped ones, as in
+ *   `a%2F%2Fb`, are a part of the name.
  * - `unprintable`: Consul answers 400 with an empty body.
  * - `malformed`: an escape does not decode to UTF-8. Answered with 400.
  */
@@ -27,8 +29,8 @@ export function cleanPath(rawPath: string): CleanPath {
     return { kind: 'malformed' };
   }
   if (unprintable.test(path)) return { kind: 'unprintable' };
-  const clean = goPathClean(path);
-  if (clean !== path) return { kind: 'redirect', path: clean };
+  const clean = goPathClean(rawPath);
+  if (clean !== rawPath) return { kind: 'redirect', path: decodeURIComponent(clean) };
   return { kind: 'path', path };
 }
 
@@ -45,9 +47,9 @@ export function goPathClean(path: string): string {
   return rooted.endsWith('/') && clean !== '/' ? `${clean}/` : clean;
 }
 
-/** Go's `URL.EscapedPath` of a decoded path. */
+/** Go's `URL.EscapedPath` of a decoded path. Its empty and dot segments stay escaped. */
 export function escapePath(path: string): string {
-  return encodeURI(path).replaceAll(
+  return keepingSegments(encodeURI(path)).replaceAll(
     /[?#[\]!'()*]/g,
     (char) => `%${char.charCodeAt(0).toString(16).toUpperCase()}`,
   );

@@ -45,8 +45,7 @@ export class ShownIndexes {
     const kind = raftIndexOf(path);
     if (kind === undefined) return;
     const asksAnother = queryParts(query.join('?')).some(
-      ({ name, value }) =>
-        (name === 'dc' || name === 'datacenter') && value !== '' && value !== this.#datacenter,
+      ({ name, value }) => name === 'dc' && value !== '' && value !== this.#datacenter,
     );
     if (kind === 'asked-datacenter' && !asksAnother) this.sawOwn(index);
     else this.#ofAnyDatacenter = Math.max(this.#ofAnyDatacenter, index);

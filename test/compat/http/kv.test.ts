@@ -194,9 +194,8 @@ describe('paths', () => {
     ['/v1/kv//x//y', '/v1/kv/x/y'],
     ['/v1/kv/x/../y', '/v1/kv/y'],
     ['/v1/kv/./x', '/v1/kv/x'],
-    ['/v1/kv/a%2F%2Fb', '/v1/kv/a/b'],
-    ['/v1/kv/%2Flead', '/v1/kv/lead'],
-    ['/v1/kv/a%20%2F%2Fb%3F', '/v1/kv/a%20/b%3F'],
+    ['/v1/kv/a%20//b%3F', '/v1/kv/a%20/b%3F'],
+    ['/v1/kv/a//b%2F%2Fc/%2e%2e', '/v1/kv/a/b/%2Fc/%2E%2E'],
     ['//v1/kv/x', '/v1/kv/x'],
     ['/v1/kv', '/v1/kv/'],
   ])('%s is redirected to %s, for a write without a body', async (path, location) => {
@@ -215,8 +214,18 @@ describe('paths', () => {
     },
   );
 
+  test('a deletion for another datacenter, named by ?datacenter=, deletes nothing in this one', async () => {
+    await gateway.put('/v1/kv/kept', 'x');
+    const deleted = await gateway.request('/v1/kv/kept?datacenter=other', { method: 'DELETE' });
+    expect([deleted.status, deleted.text]).toEqual([500, 'No path to datacenter']);
+    expect((await gateway.request('/v1/kv/kept')).status).toBe(200);
+  });
+
   test.each([
     ['a%2Fb%2Fc', 'a/b/c'],
+    ['a%2F%2Fb', 'a//b'],
+    ['%2Flead', '/lead'],
+    ['tmp%2F..%2F', 'tmp/../'],
     ['with%20space', 'with space'],
     ['q%3Fx%23y', 'q?x#y'],
     ['%252F', '%2F'],

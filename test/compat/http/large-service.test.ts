@@ -43,7 +43,7 @@ function register(nth: number): void {
     write('/v1/catalog/register', {
       Node,
       Address: mark,
-      Service: { Service, Tags: [mark], Connect: { Native: true } },
+      Service: { Service, Port: 80, Tags: [mark], Connect: { Native: true } },
       Check: { CheckID: Service, ServiceID: Service, Name: mark, Status: nth % 2 ? 'passing' : 'warning' },
     });
   }

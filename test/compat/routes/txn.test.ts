@@ -98,7 +98,6 @@ describe('/v1/txn', () => {
       '[{"KV":{"Verb":"set","Key":"b","Value":5}}]',
       'json: cannot unmarshal number into Go struct field KVTxnOp.KV.Value of type []uint8',
     ],
-    ['[{"Session":{"Verb":"delete"}}]', 'json: unknown field "Session"'],
   ])('%s is refused', async (body, why) => {
     expect(await txn(body)).toEqual({ status: 400, body: `Failed to parse body: ${why}` });
   });

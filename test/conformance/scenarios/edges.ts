@@ -73,11 +73,8 @@ export const edges: Area = {
       deregister,
     ),
     scenario(
-      'what Consul refuses, and harms nobody, is accepted',
-      register(
-        { Service: { Service: 's', Connect: { Native: true } } },
-        differs('lenient-registrations', { status: 200 }),
-      ),
+      'a Connect-native service needs a port',
+      register({ Service: { Service: 's', Connect: { Native: true } } }),
       deregister,
     ),
     scenario(

@@ -9,11 +9,6 @@ const badEscape = {
 /** Which of them depends on the version of Go that Consul was built with. */
 const moved = [301, 307];
 
-/** Consul takes the segments as a part of the key. */
-const escaped = {
-  differs: { id: 'escaped-segments', at: ['status', 'header', 'body'], gateway: { status: 301 } },
-} as const;
-
 export const kvPaths: Area = {
   name: 'KV paths',
   scenarios: [
@@ -48,9 +43,9 @@ export const kvPaths: Area = {
       put('/v1/kv', 'x', { expect: { status: moved } }),
     ),
     scenario(
-      'empty and dot segments are redirected even if they are escaped',
+      'empty and dot segments that are escaped are a part of the key',
       ...['%2F..', 'a%2F..', 'a%2F.', 'a/%2e', 'p/%2F%2Fa', '%2Flead', 'p%2F..%2Fq?keys', 'p/%2e%2e/q'].map(
-        (path) => get(`/v1/kv/${path}`, escaped),
+        (path) => get(`/v1/kv/${path}`),
       ),
     ),
     scenario(

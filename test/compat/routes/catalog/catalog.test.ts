@@ -233,10 +233,11 @@ describe('a registration is refused in the words of Consul', () => {
     [{ ...n, Datacenter: 'DC1' }, '500 No path to datacenter'],
     [
       { ...n, Service: { Service: 'p', Kind: 'connect-proxy', Connect: { Native: true } } },
-      '500 3 errors occurred:\n' +
+      '500 4 errors occurred:\n' +
         '\t* Port or SocketPath must be set for a connect-proxy\n' +
         '\t* Proxy.DestinationServiceName must be non-empty for Connect proxy services\n' +
-        '\t* A Proxy cannot also be Connect Native, only typical services\n\n',
+        '\t* A Proxy cannot also be Connect Native, only typical services\n' +
+        '\t* Port or SocketPath must be set for a Connect native service.\n\n',
     ],
     [
       { ...n, Check: { Name: 'c', Definition: { HTTP: 'x', Interval: 'xx' } } },

@@ -44,7 +44,7 @@ function register(Node: string, Status = 'passing', Service = 'web'): string {
     Node,
     Address: mark,
     NodeMeta: { rack: Node },
-    Service: { ID: 'one', Service, Tags: [mark], Connect: { Native: true } },
+    Service: { ID: 'one', Service, Port: 80, Tags: [mark], Connect: { Native: true } },
     Checks: [
       { CheckID: 'http', ServiceID: 'one', Name: mark, Status },
       { CheckID: 'serfHealth', Name: mark, Status: 'passing' },

@@ -125,7 +125,7 @@ test.each([
   ['/v1/event/list', 11],
   ['/v1/event/list?name=deploy', 11],
   ['/v1/kv/a?dc=other', 11],
-  ['/v1/catalog/nodes?datacenter=other', 11],
+  ['/v1/catalog/nodes?stale&dc=other', 11],
   ['/v1/query/web/execute', 11],
   ['/v1/catalog/nodes?dc=dc1', 5e15],
   ['/v1/session/list', 5e15],
