@@ -1,15 +1,10 @@
+import { keySeparator } from '../../src/state/catalog/key.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { LocalCommand } from '../../src/state/local-registers.ts';
 import { encodeValue } from '../../src/state/values.ts';
-import { encodeLocalCheck, encodeLocalService, type LocalCheck, type LocalService } from './local-entries.ts';
 
 export type RegisterPut = LocalCommand['puts'][number];
 export type RegisterDelete = LocalCommand['deletes'][number];
-
-/** Keys are lower case, as in the catalog. */
-function registerKey(id: string): string {
-  return id.toLowerCase();
-}
 
 // Tokens have registers of their own: an earlier release would publish all fields of a service's register in the catalog.
 
@@ -26,20 +21,37 @@ function andToken(register: RegisterDelete): readonly RegisterDelete[] {
   return [register, { kind: Kind.registrationToken, key: tokenKey(register) }];
 }
 
-export function servicePuts({ value, token }: LocalService): readonly RegisterPut[] {
-  const register = { kind: Kind.agentService, key: registerKey(value.id), value: encodeLocalService(value) };
-  return withToken(register, token);
-}
+/**
+ * The registers of the agent's services, or of its checks. The key is the id in lower case, as in the catalog. While another
+ * spelling of the id has that key, the exact id is added to it.
+ */
+export class AgentRegisters {
+  readonly #kind: typeof Kind.agentService | typeof Kind.agentCheck;
+  readonly #keysById = new Map<string, string>();
+  readonly #keys = new Set<string>();
 
-export function checkPuts(check: LocalCheck): readonly RegisterPut[] {
-  const key = registerKey(check.definition.checkId);
-  return withToken({ kind: Kind.agentCheck, key, value: encodeLocalCheck(check) }, check.token);
-}
+  constructor(kind: typeof Kind.agentService | typeof Kind.agentCheck) {
+    this.#kind = kind;
+  }
 
-export function serviceDeletes(id: string): readonly RegisterDelete[] {
-  return andToken({ kind: Kind.agentService, key: registerKey(id) });
-}
+  /** To be called for each register that is loaded. */
+  found(id: string, key: string): void {
+    this.#keysById.set(id, key);
+    this.#keys.add(key);
+  }
 
-export function checkDeletes(id: string): readonly RegisterDelete[] {
-  return andToken({ kind: Kind.agentCheck, key: registerKey(id) });
+  puts(id: string, value: Uint8Array, token: string): readonly RegisterPut[] {
+    const lower = id.toLowerCase();
+    const key = this.#keysById.get(id) ?? (this.#keys.has(lower) ? lower + keySeparator + id : lower);
+    this.found(id, key);
+    return withToken({ kind: this.#kind, key, value }, token);
+  }
+
+  readonly deletes = (id: string): readonly RegisterDelete[] => {
+    const key = this.#keysById.get(id);
+    if (key === undefined) return [];
+    this.#keysById.delete(id);
+    this.#keys.delete(key);
+    return andToken({ kind: this.#kind, key });
+  };
 }

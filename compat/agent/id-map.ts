@@ -1,42 +1,56 @@
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 
 /**
- * A map by id. As in Consul's agent, an id is found only in its exact spelling. But ids that differ only in case
- * share one entry, because they share one in the catalog and would overwrite each other there again and again.
+ * A map by id. As in Consul's agent, an id is found only in its exact spelling. Ids that differ only in case share one entry in
+ * the catalog, so the map also knows which of them was registered last.
  */
 export class IdMap<T> {
-  readonly #byLower = new Map<string, { readonly id: string; readonly value: T }>();
+  readonly #values = new Map<string, T>();
+  /** By the id in lower case, in the order of registration. */
+  readonly #spellings = new Map<string, readonly string[]>();
 
   get size(): number {
-    return this.#byLower.size;
+    return this.#values.size;
+  }
+
+  /** Whether any two ids differ only in case. */
+  get hasClashes(): boolean {
+    return this.#spellings.size < this.#values.size;
   }
 
   get(id: string): T | undefined {
-    const entry = this.#byLower.get(id.toLowerCase());
-    return entry?.id === id ? entry.value : undefined;
+    return this.#values.get(id);
   }
 
   has(id: string): boolean {
-    return this.get(id) !== undefined;
+    return this.#values.has(id);
   }
 
-  /** The existing spelling of this id, if it differs. */
-  otherSpelling(id: string): string | undefined {
-    const held = this.#byLower.get(id.toLowerCase())?.id;
-    return held === id ? undefined : held;
+  /** The ids that equal this one apart from case, in the order of registration. */
+  spellingsOf(id: string): readonly string[] {
+    return this.#spellings.get(id.toLowerCase()) ?? [];
   }
 
-  /** Sets a value. Replaces an entry of the same id in any spelling. */
-  set(id: string, value: T): void {
-    this.#byLower.set(id.toLowerCase(), { id, value });
+  /** Sets a value, and makes its id the last of its spellings. */
+  register(id: string, value: T): void {
+    this.#values.set(id, value);
+    this.#spellings.set(id.toLowerCase(), [...this.spellingsOf(id).filter((each) => each !== id), id]);
+  }
+
+  /** Changes the value of an id that is registered. */
+  update(id: string, value: T): void {
+    if (this.has(id)) this.#values.set(id, value);
   }
 
   delete(id: string): void {
-    if (this.has(id)) this.#byLower.delete(id.toLowerCase());
+    this.#values.delete(id);
+    const left = this.spellingsOf(id).filter((each) => each !== id);
+    if (left.length === 0) this.#spellings.delete(id.toLowerCase());
+    else this.#spellings.set(id.toLowerCase(), left);
   }
 
-  *entries(): Iterable<readonly [string, T]> {
-    for (const { id, value } of this.#byLower.values()) yield [id, value];
+  entries(): Iterable<readonly [string, T]> {
+    return this.#values.entries();
   }
 
   /** Sorted by the UTF-8 bytes of the ids, as Go renders maps. */

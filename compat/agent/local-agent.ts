@@ -33,7 +33,6 @@ import { LocalState } from './local-state.ts';
 import { ownNode, serverService, serverServiceId } from './own-catalog-entries.ts';
 import { PublishingRights, type PublishingOptions } from './publishing-rights.ts';
 import type { AgentOutcome, LocalPort } from './agent-port.ts';
-import { checkDeletes, checkPuts, serviceDeletes, servicePuts } from './agent-registers.ts';
 import type { CheckRegistration, ServiceRegistration } from './registration.ts';
 import { limitProblem } from './registration-limits.ts';
 import { missingService, reservedId, unknownCheck, unknownService } from './error-texts.ts';
@@ -207,10 +206,17 @@ export class LocalAgent implements LocalPort {
   } {
     return {
       node: this.#node,
-      services: this.#held.services.sorted().map(([, held]) => held),
-      checks: this.#held.checks
-        .sorted()
-        .map(([, held]) => ({ held, value: this.#held.publishedValue(held) })),
+      services: this.#held.publishedServices(),
+      checks: this.#held.publishedChecks().map((held) => ({ held, value: this.#held.publishedValue(held) })),
+    };
+  }
+
+  /** All services and checks, also those that the catalog does not show because another id differs from theirs only in case. */
+  registered(): { readonly services: readonly LocalService[]; readonly checks: readonly LocalCheck[] } {
+    const { services, checks } = this.#held;
+    return {
+      services: services.sorted().map(([, held]) => held),
+      checks: checks.sorted().map(([, held]) => held),
     };
   }
 
@@ -221,6 +227,7 @@ export class LocalAgent implements LocalPort {
     if (service.id.toLowerCase() === serverServiceId) return refuse(400, reservedId('service', service.id));
     const reserved = checks.find(({ checkId }) => isReservedCheck(checkId));
     if (reserved !== undefined) return refuse(400, reservedId('check', reserved.checkId));
+    const hadClashes = this.#held.hasClashes;
     const dropped = this.#held.replacedChecks(service.id, checks, replaceChecks);
     const kept = this.#held.checksOf(service.id).flatMap(([id]) => (dropped.includes(id) ? [] : id));
     const tooLarge = this.#overLimit(service, [
@@ -231,10 +238,10 @@ export class LocalAgent implements LocalPort {
     this.#stopChecks(dropped);
     const value: ServiceValue = { ...service, node: this.#node.node };
     const local = { value, source: 'api', token } as const;
-    this.#held.services.set(service.id, local);
-    const held = checks.map((definition) => this.#holdCheck(definition, token));
-    const puts = [...servicePuts(local), ...held.flatMap(checkPuts)];
-    const outcome = this.#propose(puts, dropped.flatMap(checkDeletes), [
+    this.#held.services.register(service.id, local);
+    const held = checks.map((definition) => this.#held.putCheck(definition, 'api', token));
+    const puts = [...this.#held.servicePuts(local), ...held.flatMap((check) => this.#held.checkPuts(check))];
+    const outcome = this.#propose(puts, dropped.flatMap(this.#held.checkRegisters.deletes), [
       ...dropped.map((id) => deregisterCommand(this.#node.node, '', id)),
       // With all of its checks, because they contain the service's name and tags.
       registerCommand(
@@ -245,20 +252,25 @@ export class LocalAgent implements LocalPort {
     ]);
     for (const check of held) this.#run(check);
     this.#changed();
-    return this.#logged(outcome, 'Synced service', { service: service.id });
+    return this.#logged(this.#withClashesSettled(outcome, hadClashes), 'Synced service', {
+      service: service.id,
+    });
   }
 
   deregisterService(id: string): Promise<AgentOutcome> {
     if (!this.#held.services.has(id)) return refuse(404, unknownService(id));
+    const [hadClashes, wasPublished] = [this.#held.hasClashes, this.#held.publishesService(id)];
     const checks = this.#held.dropService(id);
     this.#stopChecks(checks);
     this.#changed();
     const outcome = this.#propose(
       [],
-      [...serviceDeletes(id), ...checks.flatMap(checkDeletes)],
-      [deregisterCommand(this.#node.node, id, '')],
+      [...this.#held.serviceRegisters.deletes(id), ...checks.flatMap(this.#held.checkRegisters.deletes)],
+      wasPublished ? [deregisterCommand(this.#node.node, id, '')] : [],
     );
-    return this.#logged(outcome, 'Deregistered service', { service: id });
+    return this.#logged(this.#withClashesSettled(outcome, hadClashes), 'Deregistered service', {
+      service: id,
+    });
   }
 
   registerCheck({ check }: CheckRegistration, token = ''): Promise<AgentOutcome> {
@@ -266,16 +278,20 @@ export class LocalAgent implements LocalPort {
     if (check.serviceId !== '' && !this.#held.services.has(check.serviceId)) {
       return refuse(404, missingService(check.serviceId));
     }
-    return this.#overLimit(undefined, [check.checkId]) ?? this.#addCheck(this.#holdCheck(check, token));
+    return (
+      this.#overLimit(undefined, [check.checkId]) ?? this.#addCheck(this.#held.putCheck(check, 'api', token))
+    );
   }
 
   deregisterCheck(id: string): Promise<AgentOutcome> {
     if (!this.#held.checks.has(id)) return refuse(404, unknownCheck(id));
+    const hadClashes = this.#held.hasClashes;
+    const commands = this.#held.publishesCheck(id) ? [deregisterCommand(this.#node.node, '', id)] : [];
     this.#runner.stop(id);
     this.#held.checks.delete(id);
     this.#changed();
-    const outcome = this.#propose([], checkDeletes(id), [deregisterCommand(this.#node.node, '', id)]);
-    return this.#logged(outcome, 'Deregistered check', { check: id });
+    const outcome = this.#propose([], this.#held.checkRegisters.deletes(id), commands);
+    return this.#logged(this.#withClashesSettled(outcome, hadClashes), 'Deregistered check', { check: id });
   }
 
   updateCheck(id: string, status: CheckStatus, output: string): Promise<AgentOutcome> {
@@ -304,7 +320,7 @@ export class LocalAgent implements LocalPort {
     const tooLong = this.#overLimit(undefined, [maintenanceId(serviceId)]);
     if (tooLong !== undefined) return tooLong;
     const check = maintenanceCheck(serviceId, reason);
-    this.#held.checks.set(check.definition.checkId, check);
+    this.#held.checks.register(check.definition.checkId, check);
     this.#options.log.info(
       {
         ...(serviceId === undefined ? {} : { service: serviceId }),
@@ -389,7 +405,7 @@ export class LocalAgent implements LocalPort {
       catalogDiff(this.#options.view, {
         node: this.#node,
         services: this.#catalogServices(),
-        checks: this.#held.checks.sorted().map(([, check]) => this.#held.publishedValue(check)),
+        checks: this.#held.publishedChecks().map((check) => this.#held.publishedValue(check)),
         coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
         isGateway: this.#options.isClient !== true,
       }),
@@ -398,7 +414,7 @@ export class LocalAgent implements LocalPort {
 
   /** A file may define a service with the id `consul`. As at Consul's leader, the server's own entry replaces it in the catalog. */
   #catalogServices(): readonly ServiceValue[] {
-    const held = this.#held.serviceValues();
+    const held = this.#held.publishedServices().map(({ value }) => value);
     if (this.#options.isClient === true) return held;
     return [
       serverService(this.#options.gateway),
@@ -417,21 +433,23 @@ export class LocalAgent implements LocalPort {
     if (!maintenance) this.#runner.replace(definition.checkId, definition, published);
   }
 
-  #holdCheck(definition: CheckDefinition, token: string): LocalCheck {
-    const respelled = this.#held.checks.otherSpelling(definition.checkId);
-    if (respelled !== undefined) this.#runner.stop(respelled);
-    return this.#held.putCheck(definition, 'api', token);
-  }
-
   #addCheck(check: LocalCheck): Promise<AgentOutcome> {
     const outcome = this.#propose(
-      checkPuts(check),
+      this.#held.checkPuts(check),
       [],
-      [registerCommand(this.#node, undefined, [this.#held.publishedValue(check)])],
+      this.#held.publishesCheck(check.definition.checkId)
+        ? [registerCommand(this.#node, undefined, [this.#held.publishedValue(check)])]
+        : [],
     );
     this.#run(check);
     this.#changed();
     return this.#logged(outcome, 'Synced check', { check: check.definition.checkId });
+  }
+
+  /** Where ids differ only in case, a change of one can also change which of the others the catalog shows. */
+  #withClashesSettled(outcome: Promise<AgentOutcome>, hadClashes: boolean): Promise<AgentOutcome> {
+    if (!hadClashes && !this.#held.hasClashes) return outcome;
+    return outcome.then((first) => (first.kind === 'done' ? this.sync() : first));
   }
 
   #stopChecks(ids: readonly string[]): void {
@@ -445,7 +463,7 @@ export class LocalAgent implements LocalPort {
       this.#options.log[status === 'passing' ? 'info' : 'warn']({ check: checkId }, `Check is now ${status}`);
     if (publish) {
       const published = { ...check, published: { status, output } };
-      this.#held.checks.set(checkId, published);
+      this.#held.checks.update(checkId, published);
       const standing = this.#rights.standingOf(published);
       this.#publishing =
         standing instanceof Promise
@@ -458,8 +476,8 @@ export class LocalAgent implements LocalPort {
   /** Publishes the latest result of a check. */
   #publishCheck(checkId: string, standing: Standing): Promise<AgentOutcome> {
     const check = this.#held.checks.get(checkId);
-    // It was deregistered meanwhile.
-    if (check === undefined) return Promise.resolve(done);
+    // It may have been deregistered meanwhile.
+    if (check === undefined || !this.#held.publishesCheck(checkId)) return Promise.resolve(done);
     if (!this.#rights.mayPublish(check, standing)) {
       if (standing === 'unknown') this.#armSync(earlySyncMs);
       return Promise.resolve(done);

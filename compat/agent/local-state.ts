@@ -1,7 +1,7 @@
 import { checkValue, getCheck, getService, serviceValue } from '../../src/state/catalog/catalog.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { ReadView, Row } from '../../src/state/store.ts';
-import { decodeValue, type CheckValue, type ServiceValue } from '../../src/state/values.ts';
+import { decodeValue, type CheckValue } from '../../src/state/values.ts';
 import type { CheckDefinition } from '../checks/definition.ts';
 import type { CheckResult } from '../checks/output-throttle.ts';
 import { isCheckStatus } from '../checks/thresholds.ts';
@@ -10,6 +10,8 @@ import {
   checkValueOf,
   decodeLocalCheck,
   decodeLocalService,
+  encodeLocalCheck,
+  encodeLocalService,
   firstResult,
   type LocalCheck,
   type LocalService,
@@ -17,7 +19,7 @@ import {
 import { missingService } from './error-texts.ts';
 import { IdMap } from './id-map.ts';
 import type { Source } from './agent-port.ts';
-import { checkDeletes, serviceDeletes, tokenKey, type RegisterDelete } from './agent-registers.ts';
+import { AgentRegisters, tokenKey, type RegisterDelete, type RegisterPut } from './agent-registers.ts';
 import { nsPerMs } from '../wire/go-duration.ts';
 
 /** What applying the configuration's definitions removed: registers to delete, and checks to stop. */
@@ -30,6 +32,8 @@ export interface ReplacedEntries {
 export class LocalState {
   readonly services = new IdMap<LocalService>();
   readonly checks = new IdMap<LocalCheck>();
+  readonly serviceRegisters = new AgentRegisters(Kind.agentService);
+  readonly checkRegisters = new AgentRegisters(Kind.agentCheck);
   readonly #view: ReadView;
   readonly #node: string;
   readonly #running: (checkId: string) => CheckResult | undefined;
@@ -47,7 +51,8 @@ export class LocalState {
     for (const row of this.#view.range(Kind.agentService, '', undefined)) {
       if (row.value === null) continue;
       const value = decodeLocalService(row.value, this.#node);
-      this.services.set(value.id, { value, source: 'api', token: this.#tokenOf(row) });
+      this.serviceRegisters.found(value.id, row.key);
+      this.services.register(value.id, { value, source: 'api', token: this.#tokenOf(row) });
     }
     const configured = new Set(definitions.services.map(({ service }) => service.id));
     for (const row of this.#view.range(Kind.agentCheck, '', undefined)) {
@@ -66,7 +71,8 @@ export class LocalState {
       }
       const published = firstResult(definition, this.#catalogResult(definition));
       const token = this.#tokenOf(row);
-      this.checks.set(definition.checkId, { definition, maintenance, source: 'api', published, token });
+      this.checkRegisters.found(definition.checkId, row.key);
+      this.checks.register(definition.checkId, { definition, maintenance, source: 'api', published, token });
     }
     return orphans;
   }
@@ -94,17 +100,12 @@ export class LocalState {
     return checkWithoutService(definitions, (id) => this.services.get(id)?.source === 'api');
   }
 
-  /**
-   * Checks to remove when a service is registered: those of another spelling of its id, or with `replaceChecks`
-   * those that are not given again.
-   */
+  /** Checks to remove when a service is registered: with `replaceChecks`, those that are not given again. */
   replacedChecks(
     serviceId: string,
     given: readonly CheckDefinition[],
     replaceChecks: boolean,
   ): readonly string[] {
-    const respelled = this.services.otherSpelling(serviceId);
-    if (respelled !== undefined) return this.checksOf(respelled).map(([id]) => id);
     if (!replaceChecks) return [];
     const kept = new Set(given.map(({ checkId }) => checkId));
     return this.checksOf(serviceId).flatMap(([id]) => (kept.has(id) ? [] : [id]));
@@ -140,19 +141,23 @@ export class LocalState {
       if (source === 'config' && !wantedServices.has(id)) droppedChecks.push(...this.dropService(id));
     }
     // Checks registered on a removed service are removed with it, along with their registers.
-    deletes.push(...droppedChecks.flatMap(checkDeletes));
+    deletes.push(...droppedChecks.flatMap(this.checkRegisters.deletes));
     for (const [id, { source }] of [...this.checks.entries()]) {
       if (source !== 'config' || wantedCheckIds.has(id)) continue;
       this.checks.delete(id);
       droppedChecks.push(id);
     }
     for (const { service, checks, token } of definitions.services) {
-      deletes.push(...serviceDeletes(service.id));
-      this.services.set(service.id, { value: { ...service, node: this.#node }, source: 'config', token });
+      deletes.push(...this.serviceRegisters.deletes(service.id));
+      this.services.register(service.id, {
+        value: { ...service, node: this.#node },
+        source: 'config',
+        token,
+      });
       for (const definition of checks) this.putCheck(definition, 'config', token);
     }
     for (const { check, token } of definitions.checks) this.putCheck(check, 'config', token);
-    deletes.push(...[...wantedCheckIds].flatMap(checkDeletes));
+    deletes.push(...[...wantedCheckIds].flatMap(this.checkRegisters.deletes));
     return { deletes, droppedChecks };
   }
 
@@ -168,19 +173,19 @@ export class LocalState {
         definition,
         source === 'api' ? { status: 'critical', output: '' } : undefined,
       );
-      this.checks.set(id, { ...check, published });
+      this.checks.update(id, { ...check, published });
     }
   }
 
   /** Takes over tags that were changed in the catalog, for services with EnableTagOverride. */
   adoptTags(): void {
     for (const [id, held] of [...this.services.entries()]) {
-      if (!held.value.enableTagOverride) continue;
+      if (!held.value.enableTagOverride || !this.publishesService(id)) continue;
       const row = getService(this.#view, this.#node, id);
       if (row === undefined) continue;
       const { tags } = serviceValue(row);
       if (JSON.stringify(tags) === JSON.stringify(held.value.tags)) continue;
-      this.services.set(id, { ...held, value: { ...held.value, tags } });
+      this.services.update(id, { ...held, value: { ...held.value, tags } });
     }
   }
 
@@ -200,7 +205,7 @@ export class LocalState {
       published: firstResult(definition, shown),
       token,
     };
-    this.checks.set(definition.checkId, held);
+    this.checks.register(definition.checkId, held);
     return held;
   }
 
@@ -231,7 +236,38 @@ export class LocalState {
     return checkValueOf(this.#node, check, service);
   }
 
-  serviceValues(): readonly ServiceValue[] {
-    return this.services.sorted().map(([, { value }]) => value);
+  servicePuts({ value, token }: LocalService): readonly RegisterPut[] {
+    return this.serviceRegisters.puts(value.id, encodeLocalService(value), token);
+  }
+
+  checkPuts(check: LocalCheck): readonly RegisterPut[] {
+    return this.checkRegisters.puts(check.definition.checkId, encodeLocalCheck(check), check.token);
+  }
+
+  /** Whether any ids differ only in case. The catalog has one entry for them, which shows the one that was registered last. */
+  get hasClashes(): boolean {
+    return this.services.hasClashes || this.checks.hasClashes;
+  }
+
+  publishesService(id: string): boolean {
+    return this.services.spellingsOf(id).at(-1) === id;
+  }
+
+  publishesCheck(id: string): boolean {
+    const hasPlace = (checkId: string): boolean => {
+      const serviceId = this.checks.get(checkId)?.definition.serviceId ?? '';
+      return serviceId === '' || this.publishesService(serviceId);
+    };
+    return this.checks.spellingsOf(id).findLast(hasPlace) === id;
+  }
+
+  publishedServices(): readonly LocalService[] {
+    return this.services.sorted(({ value }) => this.publishesService(value.id)).map(([, held]) => held);
+  }
+
+  publishedChecks(): readonly LocalCheck[] {
+    return this.checks
+      .sorted(({ definition }) => this.publishesCheck(definition.checkId))
+      .map(([, held]) => held);
   }
 }

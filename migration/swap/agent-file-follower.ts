@@ -65,17 +65,15 @@ export class AgentFileFollower {
     const { ended } = this.#changes;
     const local = this.#local;
     const wanted = hostRegistrations(this.#config(), files);
-    const published = local.published();
-    const publishedChecks = new Map(
-      published.checks.map(({ held: check }) => [check.definition.checkId, check]),
-    );
+    const registered = local.registered();
+    const heldChecks = new Map(registered.checks.map((check) => [check.definition.checkId, check]));
     const checks = wanted.checks.filter((check) => {
-      const before = publishedChecks.get(check.definition.checkId);
+      const before = heldChecks.get(check.definition.checkId);
       return check.source === 'api' && (before === undefined || textOf(before) !== textOf(check));
     });
-    const publishedServices = new Map(published.services.map((service) => [service.value.id, service]));
+    const heldServices = new Map(registered.services.map((service) => [service.value.id, service]));
     const services = wanted.services.filter((service) => {
-      const before = publishedServices.get(service.value.id);
+      const before = heldServices.get(service.value.id);
       return (
         service.source === 'api' &&
         (before === undefined || !isDeepStrictEqual(before, this.#withTagsOf(before, service)))
@@ -91,10 +89,8 @@ export class AgentFileFollower {
     const wantedChecks = new Set(wanted.checks.map(({ definition }) => definition.checkId));
     const wantedServices = new Set(wanted.services.map(({ value }) => value.id));
     const outcomes: Promise<AgentOutcome>[] = [
-      ...[...publishedChecks.keys()]
-        .filter((id) => !wantedChecks.has(id))
-        .map((id) => local.deregisterCheck(id)),
-      ...[...publishedServices.keys()]
+      ...[...heldChecks.keys()].filter((id) => !wantedChecks.has(id)).map((id) => local.deregisterCheck(id)),
+      ...[...heldServices.keys()]
         .filter((id) => !wantedServices.has(id))
         .map((id) => local.deregisterService(id)),
       ...services.map(({ value, token }) =>

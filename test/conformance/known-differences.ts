@@ -268,13 +268,6 @@ export const knownDifferences = {
     why: 'The tag `ft_si` announces a feature of the mesh. Only servers can read the secrets of tokens.',
     everywhere: true,
   },
-  'agent-id-case': {
-    area: 'Agent',
-    subject: 'Two services or checks whose ids differ only in letter case',
-    consul: 'The agent has both, and they overwrite each other in the catalog.',
-    gateway: 'The later one replaces the earlier one.',
-    why: 'The catalog can hold only one of them.',
-  },
   'acl-template-texts': {
     area: 'Access control',
     subject: 'The descriptions, schemas and rules of templated policies, and the id of a preview',

@@ -1,8 +1,9 @@
 import { expect, test } from '@jest/globals';
-import { bodyFields, decodeAclBody, decodeGrants } from '../../../compat/acl/decode-entries.ts';
+import { aclBodies } from '../../../compat/acl/body-forms.ts';
+import { decodeAclBody, decodeGrants } from '../../../compat/acl/decode-entries.ts';
 
 function problemOf(body: object): string | undefined {
-  const decoded = decodeAclBody(Buffer.from(JSON.stringify(body)), 'refused', bodyFields.token);
+  const decoded = decodeAclBody(Buffer.from(JSON.stringify(body)), aclBodies.token);
   if (!decoded.ok) throw new Error(String(decoded.error.body));
   decodeGrants(decoded.value, 'token', false);
   return decoded.value.problem;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { validateCheckBody, validateService } from '../../../compat/agent/registration.ts';
 import type { JsonValue } from '../../../compat/wire/go-json.ts';
-import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { checkValue, getCheck, getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { AgentFixture } from './agent-fixture.ts';
 
@@ -134,14 +134,40 @@ describe('a registration', () => {
     expect(next.heldIds()).toEqual(['web', 'only']);
   });
 
-  test('an id in another letter case replaces the service', async () => {
+  test('an id in another letter case takes the place in the catalog, and the earlier service stays registered', async () => {
     const fixture = await AgentFixture.start();
+    const checkOf = ({ store }: AgentFixture): string | undefined => {
+      const row = getCheck(store, 'n1', 'service:web');
+      return row && checkValue(row).checkId;
+    };
     await register(fixture, { Name: 'web', Check: { TTL: '9s' } });
     await register(fixture, { Name: 'Web' });
-    expect(fixture.heldIds()).toEqual(['Web']);
-    expect(fixture.catalogIds()).toEqual(['consul', 'Web']);
-    expect((await fixture.restart()).heldIds()).toEqual(['Web']);
+    expect(await fixture.agent.updateCheck('service:web', 'passing', '')).toEqual(done);
+    expect([fixture.heldIds(), fixture.catalogIds(), checkOf(fixture)]).toEqual([
+      ['Web', 'web'],
+      ['consul', 'Web'],
+      undefined,
+    ]);
+    await fixture.agent.deregisterService('Web');
+    expect([fixture.catalogIds(), checkOf(fixture)]).toEqual([['consul', 'web'], 'service:web']);
   });
+
+  test.each([
+    ['web', 'Web'],
+    ['Web', 'web'],
+  ])(
+    'services whose ids differ in case survive a restart, and without %s, %s stays',
+    async (removed, kept) => {
+      const first = await AgentFixture.start();
+      for (const Name of ['Web', 'web']) await register(first, { Name, Check: { TTL: '9s' } });
+      const second = await first.restart();
+      expect(second.heldIds()).toEqual(['Web', 'web']);
+      await second.agent.deregisterService(removed);
+      expect(second.catalogIds()).toEqual(['consul', kept]);
+      const third = await second.restart();
+      expect([third.heldIds(), [...third.agent.checks().keys()]]).toEqual([[kept], [`service:${kept}`]]);
+    },
+  );
 
   test('the ids consul and serfHealth are refused', async () => {
     const fixture = await AgentFixture.start();

@@ -111,11 +111,11 @@ export const edges: Area = {
       ),
     ),
     scenario(
-      'ids of the agent that differ in case are one service',
+      'ids of the agent that differ in case are two services',
       put('/v1/agent/service/register', { Name: 's', ID: 'Twin' }),
       put('/v1/agent/service/register', { Name: 's', ID: 'twin' }),
-      get('/v1/agent/service/Twin', differs('agent-id-case', { status: 404 })),
-      put('/v1/agent/service/deregister/Twin', '', differs('agent-id-case', { status: 404 })),
+      get('/v1/agent/service/Twin'),
+      put('/v1/agent/service/deregister/Twin'),
       put('/v1/agent/service/deregister/twin'),
     ),
     scenario(

@@ -78,7 +78,7 @@ describe('service/register', () => {
     );
   });
 
-  test('fields match in any letter case and in snake case, and unknown ones are ignored', async () => {
+  test('fields match in any letter case and in snake case', async () => {
     const client = await Client.start();
     const body = {
       name: 'lower',
@@ -86,7 +86,6 @@ describe('service/register', () => {
       tagged_addresses: { lan: { address: '1.1.1.1', port: 3 } },
       enable_tag_override: true,
       Meta: null,
-      FromTheFuture: { a: 1 },
     };
     expect(await client.put('service/register', body)).toBe('200 ');
     expect(await client.get('services')).toContain(
