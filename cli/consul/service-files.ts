@@ -45,14 +45,19 @@ export function registrationOf({ check, checks = [], token, weights, ...service 
 /** Fields with names that people choose. */
 const ownNames = new Set(['meta', 'header', 'tagged_addresses', 'config']);
 
+/** A file may have these keys, to no effect. The API refuses them. */
+function isOnlyForFiles(parent: string, name: string, value: JsonValue): boolean {
+  if (name === 'namespace' || name === 'partition') return value === '' || value === 'default';
+  return parent === 'expose' && name === 'port';
+}
+
 /** `enable_tag_override` of a file is `EnableTagOverride` in the API, which reads it without case. */
-function apiForm(value: JsonValue): JsonValue {
-  if (Array.isArray(value)) return value.map(apiForm);
+function apiForm(value: JsonValue, parent = ''): JsonValue {
+  if (Array.isArray(value)) return value.map((item) => apiForm(item));
   if (!isJsonObject(value)) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([name, field]) => [
-      name.replaceAll('_', ''),
-      ownNames.has(name) ? field : apiForm(field),
-    ]),
+    Object.entries(value)
+      .filter(([name, field]) => !isOnlyForFiles(parent, name, field))
+      .map(([name, field]) => [name.replaceAll('_', ''), ownNames.has(name) ? field : apiForm(field, name)]),
   );
 }
