@@ -19,7 +19,8 @@ export class LockedKeys {
         if (key !== undefined) this.#look(key);
       }
     });
-    for (const { key, value } of this.#gateway.view.indexed(Kind.kv)) if (value !== null) this.#keys.add(key);
+    const locked = this.#gateway.view.indexedKeys(Kind.kv, { ix: '', key: '' }, Number.MAX_SAFE_INTEGER);
+    for (const { key } of locked) this.#keys.add(key);
   }
 
   stop(): void {
