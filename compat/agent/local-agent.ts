@@ -11,7 +11,7 @@ import { sourceTimelineOf } from '../../src/state/catalog/own-node-version.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
 import type { Standing } from '../acl/registration-rights.ts';
-import { sameDefinition, type CheckDefinition } from '../checks/definition.ts';
+import { sameDefinition } from '../checks/definition.ts';
 import { systemPorts, type RunnerPorts } from '../checks/runner-ports.ts';
 import type { ServiceToDeregister } from '../checks/deregister-critical.ts';
 import {

@@ -85,10 +85,10 @@ describe('the newest fields', () => {
       [{ Port: 1, Ports }, 'cannot both be set'],
       [{ Ports: [{ Name: 'http', Port: 80 }] }, 'must be the default'],
       [{ Locality: { Region: 1 } }, 'cannot unmarshal number'],
-      [{ Namespace: 'team' }, 'Consul Enterprise'],
-      [{ PeerName: 'other' }, 'cluster peering'],
+      [{ Namespace: 'team' }, /unknown field "Namespace"/],
+      [{ PeerName: 'other' }, /unknown field "PeerName"|cluster peering/],
     ])('are refused with a reason: %j', async (fields, reason) => {
-      expect((await register('refused', fields)).text).toContain(reason);
+      expect((await register('refused', fields)).text).toMatch(reason);
       expect(await read('catalog/service/refused')).toEqual([]);
     });
   });

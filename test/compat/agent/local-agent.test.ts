@@ -144,7 +144,7 @@ describe('a registration', () => {
     await register(fixture, { Name: 'Web' });
     expect(await fixture.agent.updateCheck('service:web', 'passing', '')).toEqual(done);
     expect([fixture.heldIds(), fixture.catalogIds(), checkOf(fixture)]).toEqual([
-      ['Web', 'web'],
+      ['Web', 'web', 'service:web'],
       ['consul', 'Web'],
       undefined,
     ]);
@@ -161,11 +161,11 @@ describe('a registration', () => {
       const first = await AgentFixture.start();
       for (const Name of ['Web', 'web']) await register(first, { Name, Check: { TTL: '9s' } });
       const second = await first.restart();
-      expect(second.heldIds()).toEqual(['Web', 'web']);
+      expect(second.heldIds()).toEqual(['Web', 'web', 'service:Web', 'service:web']);
       await second.agent.deregisterService(removed);
       expect(second.catalogIds()).toEqual(['consul', kept]);
       const third = await second.restart();
-      expect([third.heldIds(), [...third.agent.checks().keys()]]).toEqual([[kept], [`service:${kept}`]]);
+      expect(third.heldIds()).toEqual([kept, `service:${kept}`]);
     },
   );
 

@@ -43,7 +43,9 @@ const texts = (findings: readonly { readonly text: string }[]): readonly string[
   findings.map(({ text }) => text);
 
 test('what a light agent cannot run is named, and an undo leaves its files alone', async () => {
-  store('services', 'a1', { Service: { ID: 'native', Service: 'native', Connect: { Native: true } } });
+  store('services', 'a1', {
+    Service: { ID: 'native', Service: 'native', Port: 1, Connect: { Native: true } },
+  });
   store('services', 'a2', '{"Service":');
   store('services', 'a3-1234.tmp', '{');
   store('services', 'a4', { Service: { ID: 'web', Service: 'web' } });

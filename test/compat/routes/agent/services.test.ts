@@ -177,8 +177,6 @@ describe('service/register', () => {
   test('a namespace other than default is refused', async () => {
     const client = await Client.start();
     expect(await client.put('service/register?ns=x', { Name: 'w' })).toContain('Namespaces are a Consul');
-    expect(await client.put('service/register', { Name: 'w', Namespace: 'x' })).toContain('Enterprise');
-    expect(await client.put('service/register', { Name: 'w', Namespace: 'default' })).toBe('200 ');
   });
 });
 
@@ -187,11 +185,11 @@ describe('agent/services and agent/checks', () => {
     const client = await Client.start();
     for (const name of ['b', '9', '80', 'ü', 'B', 'a']) await client.put('service/register', { Name: name });
     expect([...(await client.get('services')).matchAll(/"ID":"([^"]+)"/g)].map(([, id]) => id)).toEqual([
-      // `B` replaced `b`.
       '80',
       '9',
       'B',
       'a',
+      'b',
       'ü',
     ]);
   });

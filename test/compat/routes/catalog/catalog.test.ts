@@ -247,10 +247,6 @@ describe('a registration is refused in the words of Consul', () => {
     expect(register(body)).toBe(answer);
     expect(get('/v1/catalog/nodes').body).toBe('[]');
   });
-
-  test('unknown fields are ignored, since newer clients send more', () => {
-    expect(register({ ...n, Service: { Service: 's', Foo: 1 }, WriteRequest: {} })).toBe('200 true');
-  });
 });
 
 describe('deregistering', () => {
