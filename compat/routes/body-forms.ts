@@ -1,7 +1,8 @@
 // The fields that the body of each route may have. A misspelt field must not be ignored: without its `Key`, `delete-tree` deletes
 // all keys, and without its `ServiceID`, a deregistration removes the whole node.
 //
-// The dispatcher checks them before a migration or another datacenter sees the request. Not listed are:
+// The dispatcher checks Consul's routes before the caller's permissions, as Consul does, and before a migration or another
+// datacenter sees the request. Grapevine's own routes are checked after their guards. Not listed are:
 //
 // - the routes of ACLs, which first check other things, as in Consul (compat/acl/body-forms.ts);
 // - the commands of a migration, whose schemas refuse unknown fields (migration/operators/orders.ts);
@@ -46,7 +47,9 @@ const aclTakeOver = struct(`First Last DryRun Pause Total Policies Roles Tokens 
   RemovedPolicies RemovedRoles RemovedTokens RemovedAuthMethods RemovedBindingRules`);
 
 /** By method and path of the route. */
-export const bodyForms: Readonly<Record<string, BodyForm>> = {
+type Forms = Readonly<Record<string, BodyForm>>;
+
+export const consulBodyForms: Forms = {
   'PUT /v1/txn': form(transaction, 'Failed to parse body'),
   'PUT /v1/catalog/register': { ...form(catalogRegistration), explainsNamespace: true },
   'PUT /v1/catalog/deregister': { ...form(catalogDeregistration), explainsNamespace: true },
@@ -66,7 +69,9 @@ export const bodyForms: Readonly<Record<string, BodyForm>> = {
     listOf(struct('Resource Segment Access')),
     'Failed to decode request body',
   ),
+};
 
+export const ownBodyForms: Forms = {
   'PUT /v1/grapevine/zones/delegate': form(struct('Prefix ExternalNodes Gateway')),
   'PUT /v1/grapevine/zones/takeover': form(struct('Prefix ExternalNodes Reason')),
   'PUT /v1/grapevine/zones/conflicts/replay': conflicts,
@@ -84,8 +89,12 @@ export const bodyForms: Readonly<Record<string, BodyForm>> = {
 };
 
 /** Refuses a body with a field that its route does not know. Other errors in a body are left to the route. */
-export function unknownFieldRefusal({ method, body }: ApiRequest, { path }: Route): Reply | undefined {
-  const known = body.length === 0 ? undefined : bodyForms[`${method} ${path}`];
+export function unknownFieldRefusal(
+  { method, body }: ApiRequest,
+  { path }: Route,
+  forms: Forms,
+): Reply | undefined {
+  const known = body.length === 0 ? undefined : forms[`${method} ${path}`];
   if (known === undefined) return undefined;
   const parsed = decodeJsonBody(body);
   const problem = parsed.ok ? unknownFieldProblem(parsed.value, known) : undefined;

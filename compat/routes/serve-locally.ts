@@ -1,4 +1,5 @@
 import { failure, type ApiRequest, type RouteResult } from '../wire/http.ts';
+import { ownBodyForms, unknownFieldRefusal } from './body-forms.ts';
 import type { RouteContext } from './context.ts';
 import { incompleteRefusal } from './readiness.ts';
 import { refusalOf } from '../acl/rights.ts';
@@ -24,7 +25,10 @@ export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
   const { request, route, context } = asked;
   const handler = route.methods[request.method];
   if (handler === undefined) return failure(405, `method ${request.method} not allowed`);
-  const result = refusalHere(asked) ?? handler(request, context, fresh);
+  const result =
+    refusalHere(asked) ??
+    unknownFieldRefusal(request, route, ownBodyForms) ??
+    handler(request, context, fresh);
   return result.kind === 'write' && context.incidents?.keys !== undefined
     ? withAuthor(result, request)
     : result;

@@ -85,7 +85,7 @@ describe('the newest fields', () => {
       [{ Port: 1, Ports }, 'cannot both be set'],
       [{ Ports: [{ Name: 'http', Port: 80 }] }, 'must be the default'],
       [{ Locality: { Region: 1 } }, 'cannot unmarshal number'],
-      [{ Namespace: 'team' }, /unknown field "Namespace"/],
+      [{ Namespace: 'team' }, /unknown field "Namespace"|Consul Enterprise/],
       [{ PeerName: 'other' }, /unknown field "PeerName"|cluster peering/],
     ])('are refused with a reason: %j', async (fields, reason) => {
       expect((await register('refused', fields)).text).toMatch(reason);

@@ -7,7 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { aclBodies } from '../../compat/acl/body-forms.ts';
-import { bodyForms } from '../../compat/routes/body-forms.ts';
+import { consulBodyForms } from '../../compat/routes/body-forms.ts';
 import type { BodyForm, Shape } from '../../compat/wire/body-shape.ts';
 import type { JsonObject, JsonValue } from '../../compat/wire/go-json.ts';
 import { projectRoot } from '../support/agent-process.ts';
@@ -47,9 +47,9 @@ export const formsByRequest: ReadonlyMap<string, BodyForm | undefined> = new Map
   string,
   BodyForm | undefined
 >([
-  ...Object.entries(bodyForms)
-    .filter(([request]) => !request.includes('/grapevine/'))
-    .map(([request, form]) => [request.replace(/\/$/, `/${id}`), form] as const),
+  ...Object.entries(consulBodyForms).map(
+    ([request, form]) => [request.replace(/\/$/, `/${id}`), form] as const,
+  ),
   ['PUT /v1/session/create', undefined],
   ['PUT /v1/agent/token/default', aclBodies.agentToken],
   ['PUT /v1/acl/bootstrap', aclBodies.bootstrap],

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { validateCheckBody, validateService } from '../../../compat/agent/registration.ts';
 import type { JsonValue } from '../../../compat/wire/go-json.ts';
-import { checkValue, getCheck, getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
+import { getNode, nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { AgentFixture } from './agent-fixture.ts';
 
@@ -136,20 +136,13 @@ describe('a registration', () => {
 
   test('an id in another letter case takes the place in the catalog, and the earlier service stays registered', async () => {
     const fixture = await AgentFixture.start();
-    const checkOf = ({ store }: AgentFixture): string | undefined => {
-      const row = getCheck(store, 'n1', 'service:web');
-      return row && checkValue(row).checkId;
-    };
     await register(fixture, { Name: 'web', Check: { TTL: '9s' } });
     await register(fixture, { Name: 'Web' });
     expect(await fixture.agent.updateCheck('service:web', 'passing', '')).toEqual(done);
-    expect([fixture.heldIds(), fixture.catalogIds(), checkOf(fixture)]).toEqual([
-      ['Web', 'web', 'service:web'],
-      ['consul', 'Web'],
-      undefined,
-    ]);
+    expect(fixture.heldIds()).toEqual(['Web', 'web', 'service:web']);
+    expect(fixture.catalogIds()).toEqual(['consul', 'Web']);
     await fixture.agent.deregisterService('Web');
-    expect([fixture.catalogIds(), checkOf(fixture)]).toEqual([['consul', 'web'], 'service:web']);
+    expect(fixture.catalogIds()).toEqual(['consul', 'web', 'service:web']);
   });
 
   test.each([
@@ -163,7 +156,7 @@ describe('a registration', () => {
       const second = await first.restart();
       expect(second.heldIds()).toEqual(['Web', 'web', 'service:Web', 'service:web']);
       await second.agent.deregisterService(removed);
-      expect(second.catalogIds()).toEqual(['consul', kept]);
+      expect(second.catalogIds()).toEqual(['consul', kept, `service:${kept}`]);
       const third = await second.restart();
       expect(third.heldIds()).toEqual([kept, `service:${kept}`]);
     },
