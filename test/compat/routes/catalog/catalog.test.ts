@@ -250,6 +250,12 @@ describe('a registration is refused in the words of Consul', () => {
 });
 
 describe('deregistering', () => {
+  test('a second spelling of ServiceID with null does not make it remove the whole node', () => {
+    register({ Node: 'n', Address: 'a', Service: { Service: 's' } });
+    expect(put('deregister', { Node: 'n', ServiceID: 's', serviceId: null })).toBe('200 true');
+    expect(get('/v1/catalog/node/n').body).toContain('"Services":{}');
+  });
+
   test('deregistering an unknown entry answers true; ServiceID has priority over CheckID', () => {
     register(full);
     register({ ...full, Service: undefined, Check: { Name: 'own' } });
