@@ -84,7 +84,7 @@ site_order() { site_lines | grep -E '^(After|Wants|Requires|RequiresMountsFor)=.
 
 # The section [Service] of Consul's unit, if that runs "PROGRAM agent" as a fixed user. Without a unit, the copy of the swap.
 service_settings() {
-  # A machine that an earlier release has swapped keeps the unit's own settings.
+  # A machine that release 0.7 has swapped has no copy, and keeps the unit's own settings.
   ! is_swapped || [ -e $kept_settings ] || return 1
   if ! fragment=$(unit_file consul.service) || [ ! -s "$fragment" ]; then
     is_swapped && cat $kept_settings

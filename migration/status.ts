@@ -5,7 +5,7 @@ import type { Cause } from './ports/problem.ts';
 import type { SwapState } from './ports/swapped-server.ts';
 
 // The response of `GET /v1/grapevine/migration/status`. Gateways build it with these types, and the commands and the UI read it
-// with them. A fleet may mix releases, so a field is optional if an earlier release leaves it out. Fields that no program reads
+// with them. A fleet may have gateways of the last release, so a new field is optional. Fields that no program reads
 // are not all listed.
 
 export interface StatusBody {
@@ -52,7 +52,7 @@ export interface DatacenterState {
   /** Whose ACLs its gateways enforce. */
   readonly acls: 'own' | 'consul' | 'off';
   readonly isFinished: boolean;
-  /** The addresses of its swapped servers. Release 0.7 leaves them out. */
+  /** The addresses of its swapped servers. */
   readonly servers?: readonly string[];
 }
 
@@ -95,7 +95,7 @@ export interface HostCounts {
   readonly swapped: number;
   /** Consul's client agents that are alive. Null: Consul does not tell. */
   readonly left: { readonly count: number; readonly names: readonly string[] } | null;
-  /** The light agents that Consul knows as `grapevine-NAME`. Gateways of release 0.5 do not tell. */
+  /** The light agents that Consul knows as `grapevine-NAME`. */
   readonly prefixed?: { readonly count: number; readonly names: readonly string[] };
 }
 
@@ -165,7 +165,7 @@ export interface RuleStatus {
         /** The number of contested keys. */
         readonly quarantined: number;
         readonly lost: boolean;
-        /** Keys whose names Consul refuses. Release 0.7 does not tell. */
+        /** Keys whose names Consul refuses. */
         readonly leftOut?: UncopiedKeys | undefined;
         readonly uncopied?: UncopiedKeys | null | undefined;
         readonly problem?: string | null | undefined;

@@ -27,7 +27,7 @@ export interface Why {
     readonly Seq: number;
   } | null;
   readonly Zone: ZoneRow | null;
-  /** The phase of its migration. Gateways of earlier releases do not say it. */
+  /** The phase of its migration, if there is one. */
   readonly Phase?: string;
   readonly DecidedBySource?: boolean;
   readonly KnownLeader: boolean;

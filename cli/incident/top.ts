@@ -6,7 +6,7 @@ import { count, duration } from '../../compat/text/format.ts';
 import { columns, printable } from '../../compat/text/table.ts';
 import { jsonFlag, withGateway, type JsonFlag } from '../fleet/fleet-client.ts';
 
-/** Gateways of release 0.7 begin to count only when they are asked. */
+/** Gateways that have just started have counted too little for a rate. */
 const secondsMin = 5;
 
 export function registerTop(program: Command): void {

@@ -116,11 +116,5 @@ async function fetchReport(prefix: string | undefined, flags: ReportFlags): Prom
   const asked = { since, from, to, evidence, reveal: flags.reveal === true ? 'true' : undefined };
   const given = (values: object): [string, string][] =>
     Object.entries(values).filter(([, value]) => value !== undefined);
-  const text = await api.ownText(
-    `${path}?${new URLSearchParams(given({ prefix, kind, settle, ...asked })).toString()}`,
-  );
-  if (given(asked).length === 0 || text.includes('"window": {')) return text;
-  throw new CommandFailure(
-    `this gateway is of an earlier release, which does not know -${given(asked)[0]?.[0]}: ask an upgraded one`,
-  );
+  return api.ownText(`${path}?${new URLSearchParams(given({ prefix, kind, settle, ...asked })).toString()}`);
 }

@@ -1,5 +1,4 @@
 import { isFinishedStatus } from '../../migration/operators/run-steps.ts';
-import { defaultTokenAdvice } from '../../migration/acl/verdicts-gate.ts';
 import { nodeNameText, swapOrderText } from '../../migration/swap/swap-order.ts';
 import {
   closeConnectionsText,
@@ -156,7 +155,7 @@ function hostLines(hosts: StatusBody['hosts']): readonly string[] {
     `Hosts: ${swapped} swapped, ${left.count} left${hostNames(left)}`,
     ...(prefixed?.count
       ? [
-          `  ${prefixed.count} named grapevine-NAME at Consul${hostNames(prefixed)}. Gateways from 0.6 on log why at a host's first attachment`,
+          `  ${prefixed.count} named grapevine-NAME at Consul${hostNames(prefixed)}. The gateway logs why at a host's first attachment`,
         ]
       : []),
   ];
@@ -258,26 +257,23 @@ export function renderPlan(plan: Plan): string {
       `${count(plan.nodes, 'node')}; ${count(plan.sessions, 'session')}; ` +
       count(plan.preparedQueries, 'prepared query', 'prepared queries'),
     `Initial copy: about ${Math.ceil(plan.backfillMsEstimated / 1000)} s (${plural(sample.keys, 'key')} took ${sample.tookMs} ms)`,
-    ...(plan.reads ?? []).map((sentence) => `Load on Consul: ${sentence}`),
+    ...plan.reads.map((sentence) => `Load on Consul: ${sentence}`),
     ...gatewayNeeds(plan).map((sentence) => `A gateway needs: ${sentence}`),
-    ...((plan.settings ?? []).length === 0
+    ...(plan.settings.length === 0
       ? []
       : [
           "Settings of Consul's servers that the gateways lack. Add them to every gateway before clients use it:",
-          ...(plan.settings ?? []).map((line) => `  ${printable(line)}`),
+          ...plan.settings.map((line) => `  ${printable(line)}`),
         ]),
-    ...((plan.needs ?? []).length === 0
+    ...(plan.needs.length === 0
       ? []
-      : [
-          'Before the steps:',
-          ...(plan.needs ?? []).map(({ phase, what }) => `  ${phase}: ${printable(what)}`),
-        ]),
-    ...((plan.datacenters ?? []).length === 0
+      : ['Before the steps:', ...plan.needs.map(({ phase, what }) => `  ${phase}: ${printable(what)}`)]),
+    ...(plan.datacenters.length === 0
       ? []
-      : ['Other datacenters:', ...(plan.datacenters ?? []).map((line) => `  ${printable(line)}`)]),
-    ...((plan.leftBehind ?? []).length === 0
+      : ['Other datacenters:', ...plan.datacenters.map((line) => `  ${printable(line)}`)]),
+    ...(plan.leftBehind.length === 0
       ? []
-      : ['Left behind:', ...(plan.leftBehind ?? []).map((line) => `  - ${printable(line)}`)]),
+      : ['Left behind:', ...plan.leftBehind.map((line) => `  - ${printable(line)}`)]),
     ...(plan.usage === undefined
       ? []
       : ['Who uses what:', ...usageLines(plan.usage, 5).map((line) => `  ${printable(line)}`)]),
@@ -287,10 +283,6 @@ export function renderPlan(plan: Plan): string {
     ),
     ...lockLines(plan),
     `Names: ${nodeNameText('NAME')}.`,
-    // A gateway of an earlier release does not find out whether there is one.
-    ...(plan.settings === undefined && plan.access.some((line) => line.startsWith('Consul has ACLs'))
-      ? [`Default token: ${defaultTokenAdvice}.`]
-      : []),
     ...(plan.remarks.length === 0
       ? []
       : [
@@ -315,12 +307,12 @@ export function renderPlan(plan: Plan): string {
   ].join('\n');
 }
 
-/** The locks that a swap releases. A gateway of an earlier release does not list them. */
+/** The locks that a swap releases. */
 function lockLines({ sessions, locks }: Plan): readonly string[] {
   if (sessions === 0) return [];
-  const released = locks?.some.filter(({ endsInSwap }) => endsInSwap) ?? [];
+  const released = locks.some.filter(({ endsInSwap }) => endsInSwap);
   const rows = released.map(({ key, node, sessionName }) => [key, node, sessionName || '-'].map(printable));
-  const omitted = locks === undefined ? 0 : locks.count - locks.some.length;
+  const omitted = locks.count - locks.some.length;
   return [
     `Locks: ${swapOrderText}`,
     ...(rows.length === 0 ? [] : columns([['Key', 'Host', 'Session'], ...rows]).split('\n')),

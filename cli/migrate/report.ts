@@ -93,7 +93,7 @@ requests of that kind, the last column applies.
 
 These figures are worse if they have tripled, and have risen by at least:
   1     gateways without evidence, rules with a problem, failed probes, bypassing writes, calls of refused endpoints,
-        errors of gateways up to release 0.4
+        errors in reports up to release 0.4
   50 ms the median latency of Consul
   2 s   the replication lag (p99)
   5 %   the share of reads that differed briefly

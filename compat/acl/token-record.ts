@@ -20,7 +20,6 @@ export interface Grants {
 
 export interface TokenRecord extends Grants {
   readonly accessorId: string;
-  /** Gateways up to 0.7 do not pass it on. */
   readonly description?: string | undefined;
   /** Ids of roles. */
   readonly roles: readonly string[];

@@ -212,8 +212,8 @@ export function decode<T>({ status, body }: ApiAnswer, form: Form<T>): Result<T,
 
 function kindOf({ status, headers }: ApiAnswer): CommandFailure['kind'] {
   const told = headers['x-grapevine-problem'];
-  if (told === 'passing' || status === 429 || (status >= 500 && status !== 501)) return 'passing';
-  return status === 409 && told === undefined ? 'untold' : 'lasting';
+  const isPassing = told === 'passing' || status === 429 || (status >= 500 && status !== 501);
+  return isPassing ? 'passing' : 'lasting';
 }
 
 /** Dry runs and comparisons are sent with PUT. They can take minutes, and an interrupt need not wait for them. */

@@ -5,8 +5,8 @@ import { calledAsConsul } from './program-name.ts';
 /** A command could not do what it was asked to. The message is what stderr shows. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
-  /** `passing`: the same request may succeed later. `untold`: a conflict at a gateway that does not say which. */
-  readonly kind: 'lasting' | 'passing' | 'untold';
+  /** `passing`: the same request may succeed later. */
+  readonly kind: 'lasting' | 'passing';
 
   constructor(message: string, exitCode = 1, kind: CommandFailure['kind'] = 'lasting') {
     super(message);

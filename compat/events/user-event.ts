@@ -13,7 +13,7 @@ export interface UserEvent {
   readonly version: number;
   /** Lamport time of the event; 0 until it is fired. */
   readonly lTime: number;
-  /** It was fired at Consul, so Consul's agents have it too. Gateways up to 0.7 do not tell. */
+  /** It was fired at Consul, so Consul's agents have it too. */
   readonly isFromConsul?: boolean | undefined;
 }
 

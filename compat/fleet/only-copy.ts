@@ -57,15 +57,15 @@ async function askOthers({ replica, swim, nodeId }: GatewayMachine, call: Call):
   const question = packGrant({ ...grant, logs });
   const distanceOf = ({ facts }: Member): number => swim.rttMs(facts.id) ?? fetchMsMax;
   const asked = live.toSorted((a, b) => distanceOf(a) - distanceOf(b)).slice(0, askedMax);
-  const replies: (boolean | undefined)[] = [];
   const confirmations = asked.map(async ({ facts }) => {
     const result = await call(facts.id, question, replyMsMax);
-    if (result.ok) replies.push(unpackHasLogs(result.body));
-    if (!replies.includes(true)) throw new Error('not confirmed');
+    if (!result.ok || !unpackHasLogs(result.body)) throw new Error('not confirmed');
   });
-  await Promise.any(confirmations).catch(() => undefined);
-  // A gateway before 0.9 ignores the logs, and confirms only the zone that has moved last. That counts if no other one has replied.
-  if (replies.includes(true) || (replies.length > 0 && !replies.includes(false))) return undefined;
+  const isConfirmed = await Promise.any(confirmations).then(
+    () => true,
+    () => false,
+  );
+  if (isConfirmed) return undefined;
   const why =
     asked.length === 0
       ? 'no other gateway is reachable'

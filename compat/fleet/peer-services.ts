@@ -75,7 +75,7 @@ const grantForm = z.object({
 export type GrantName = Readonly<z.infer<typeof grantForm>>;
 export type SeenLogs = NonNullable<GrantName['logs']>;
 
-const hasLogsForm = z.object({ hasLogs: z.optional(z.boolean()) });
+const hasLogsForm = z.object({ hasLogs: z.boolean() });
 
 /** The calls of a migration that other datacenters may make. */
 const wanCallForm = z.object({ topic: z.string().check(z.startsWith('wan-')) });
@@ -204,8 +204,8 @@ export function unpackRenewal(body: Uint8Array): boolean {
   return renewedForm.parse(unpack(body)).renewed;
 }
 
-/** Undefined: the gateway has release 0.8 or earlier. @throws when the answer is malformed */
-export function unpackHasLogs(body: Uint8Array): boolean | undefined {
+/**  @throws when the answer is malformed */
+export function unpackHasLogs(body: Uint8Array): boolean {
   return hasLogsForm.parse(unpack(body)).hasLogs;
 }
 

@@ -152,10 +152,8 @@ export class WatchedCalls {
       const waitMs = pingMsMax + (watched.heardMs === undefined ? 6 : 3) * (watched.member.rttMs ?? 150);
       const body = Buffer.from(JSON.stringify({ cancel }));
       const result = await this.#fleet.call(id, 'http', body, Math.ceil(waitMs), this.#pool);
-      // A gateway of release 0.3 does not know pings. Its error proves that it runs.
-      const isHeard = result.ok || result.error.includes('invalid');
-      watched.isDown = !isHeard || (result.ok && result.body.length > 0);
-      if (watched.isDown) for (const each of isHeard ? [] : cancel) watched.cancelled.push(each);
+      watched.isDown = !result.ok || result.body.length > 0;
+      if (watched.isDown) for (const each of result.ok ? [] : cancel) watched.cancelled.push(each);
       else watched.heardMs = this.#fleet.clock.monoMs();
       for (const listener of watched.listeners) listener();
       await delay(pingEveryMs, undefined, { ref: false });

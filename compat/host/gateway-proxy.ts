@@ -120,11 +120,7 @@ export class GatewayProxy {
     for (const dueMs = performance.now() + graceMs; performance.now() < dueMs;) {
       const leftMs = (): number => Math.max(1, dueMs - performance.now());
       const answer = await this.#options.client.readiness(gateway, leftMs());
-      if (
-        answer.kind === 'ready'
-          ? fault === 'silent' || (answer.commits ?? answer.isSound) !== false
-          : answer.responds
-      )
+      if (answer.kind === 'ready' ? fault === 'silent' || answer.commits !== false : answer.responds)
         return true;
       await delay(Math.min(graceMs / 4, leftMs()));
     }

@@ -10,8 +10,7 @@ const callForm = z.union([
   z.object({ cancel: z.array(id) }),
   z.object({ partOf: id, from: z.int().min(0), to: z.int().min(0) }),
   z.object({
-    /** Gateways of release 0.3 leave it out. They cancel nothing, and take a body only in one piece. */
-    id: id.optional(),
+    id,
     method: z.enum(['GET', 'PUT', 'POST', 'DELETE']),
     url: z
       .string()
@@ -23,8 +22,6 @@ const callForm = z.union([
   }),
 ]);
 
-/** In base64 this still fits into one message. */
-const wholeBytesMax = 11 * 1024 * 1024;
 /** Bodies in replies take at most this much in a second. The rest is fetched in parts, so no wake-up of watchers fills the link. */
 const inlineBytesPerSecond = 4 * 1024 * 1024;
 const [shortBytesMax, inlineBytesMax] = [1024, 256 * 1024];
@@ -64,7 +61,7 @@ export class ForwardedRequests {
       return kept.body.subarray(call.from, call.to);
     }
     const { status, headers, body } = await this.#serve(call);
-    if (call.id === undefined || this.#goesInline(body.length))
+    if (this.#goesInline(body.length))
       return Buffer.from(JSON.stringify({ status, headers, body: body.toString('base64') }));
     this.#keep(call.id, body);
     return Buffer.from(JSON.stringify({ status, headers, body: '', bytes: body.length }));
@@ -89,16 +86,15 @@ export class ForwardedRequests {
   }
 
   #serve(call: Extract<z.infer<typeof callForm>, { url: string }>): Promise<InProcessResponse> {
-    const bytesMax = call.id ? responseBytesMax : wholeBytesMax;
-    const text = `The response is larger than ${bytesMax / 2 ** 20} MiB, the limit between datacenters: read less at a time, or ask a gateway of that datacenter`;
+    const text = `The response is larger than ${responseBytesMax / 2 ** 20} MiB, the limit between datacenters: read less at a time, or ask a gateway of that datacenter`;
     const cancelled = new AbortController();
-    if (call.id !== undefined) this.#open.set(call.id, cancelled);
+    this.#open.set(call.id, cancelled);
     const request = {
       ...call,
       body: Buffer.from(call.body, 'base64'),
       signal: cancelled.signal,
-      limit: { bytesMax, text },
+      limit: { bytesMax: responseBytesMax, text },
     };
-    return serveInProcess(this.#listener, request).finally(() => this.#open.delete(call.id ?? ''));
+    return serveInProcess(this.#listener, request).finally(() => this.#open.delete(call.id));
   }
 }

@@ -3,6 +3,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { keySeparator } from '../../src/state/catalog/key.ts';
 import { metaProblem, serviceMetaProblem } from '../../src/state/catalog/meta.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
+import { upgradeAdvice } from '../../src/swim/member.ts';
 import { decodeServiceExtra } from '../wire/catalog-extra.ts';
 import { GoFields, isJsonObject, parseJson } from '../wire/go-json.ts';
 import { listOf, mapOf } from '../wire/first-error.ts';
@@ -83,10 +84,9 @@ const attach = z.object({
   state,
   missedMs: count,
   secret: z.optional(text),
-  readsDigests: z.optional(z.boolean()),
   violatesTls: z.optional(z.boolean()),
   keepsNode: z.optional(z.boolean()),
-  home: z.optional(text.check(z.maxLength(128))),
+  home: text.check(z.maxLength(128)),
   reconnect: z.optional(z.object({ ms: count, region: z.optional(text.check(z.maxLength(128))) })),
 });
 
@@ -103,7 +103,6 @@ const responses = z.object({
 const heartbeat = z.object({
   id: text,
   token: z.optional(text),
-  state: z.optional(state),
   changes: z.optional(changes),
   regions: z.optional(count),
   roundTripMs: z.optional(count),
@@ -120,7 +119,7 @@ export function decodeAttach(body: Uint8Array): Result<AttachRequest, string> {
 }
 
 export function decodeHeartbeat(body: Uint8Array): Result<HeartbeatRequest, string> {
-  return decoded(heartbeat, body, (request) => request.changes ?? request.state);
+  return decoded(heartbeat, body, (request) => request.changes);
 }
 
 export function decodeLeave(body: Uint8Array): Result<LeaveRequest, string> {
@@ -140,8 +139,13 @@ function decoded<T>(
     return err('the body is not JSON');
   }
   const parsed = schema.safeParse(json);
-  if (!parsed.success)
-    return err(`${parsed.error.issues[0]?.path.join('.') || 'the body'} is missing or invalid`);
+  if (!parsed.success) {
+    const field = parsed.error.issues[0]?.path.join('.') || 'the body';
+    // Every light agent from release 0.8 on sends this field.
+    return err(
+      field === 'home' ? `this light agent is too old: ${upgradeAdvice}` : `${field} is missing or invalid`,
+    );
+  }
   const sent = stateOf(parsed.data);
   const problem = sent && stateProblem(sent);
   return problem === undefined ? ok(parsed.data) : err(problem);

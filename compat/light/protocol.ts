@@ -106,7 +106,7 @@ export interface AttachRequest {
   /** The host has kept its node at Consul. */
   readonly keepsNode?: boolean | undefined;
   /** The region where the host belongs; '' for that of this gateway. */
-  readonly home?: string | undefined;
+  readonly home: string;
   /** `advertise_reconnect_timeout`. Without `region`, the host's region is that of this gateway. */
   readonly reconnect?: { readonly ms: number; readonly region?: string | undefined } | undefined;
 }

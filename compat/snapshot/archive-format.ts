@@ -41,7 +41,7 @@ export interface GrapevineMeta {
   readonly datacenter: string;
   readonly node: string;
   readonly nodeId: string;
-  /** What the archive lacks, or may lack, as sentences. Releases before 0.5 wrote none. */
+  /** What the archive lacks, or may lack, as sentences. Archives of releases before 0.5 have none. */
   readonly notes: readonly string[];
   /** The `ruleName` of each rule of a migration whose initial copy was known to be complete. It matters in the phase `mirror`. */
   readonly mirrored: readonly string[];

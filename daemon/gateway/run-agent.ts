@@ -98,7 +98,7 @@ async function run(
     why === leaveRequested;
   process.on('SIGINT', () => stop('SIGINT'));
   process.on('SIGTERM', () => stop('SIGTERM'));
-  // For a restart: it never leaves. Releases up to 0.5 end at this signal too, at once and without a core dump.
+  // For a restart: it never leaves.
   process.on('SIGALRM', () => stop('SIGALRM'));
   const reload = async (): Promise<void> => {
     if (gateway === undefined) return;

@@ -93,7 +93,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   const store = new HostStore(config, log);
   const { plaintextProblem } = config;
   if (plaintextProblem !== undefined) {
-    // Release 0.3 ignored the setting. A host that has attached before must not fail at its upgrade.
+    // A host that has attached before keeps serving its clients, and `grapevine status` names it.
     if (store.generation.get() === 0) {
       store.close();
       throw new StartupError(plaintextProblem);

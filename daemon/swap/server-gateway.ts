@@ -94,7 +94,7 @@ export class ServerGateway implements ServerHooks {
     return this.#files.consul.fleetAcl.initialManagementToken;
   }
 
-  /** Release 0.7 advised such files. Clients depend on the gateway, so it keeps running. */
+  /** Files that release 0.7 has written may be like that. Clients depend on the gateway, so it keeps running. */
   get accessProblem(): string | undefined {
     return openStoreProblem(this.#files, followsConsul(this.state));
   }

@@ -1,4 +1,4 @@
-# Every server, once all run 0.5 or later. A job that writes without end then fills only its own prefix. Keep the sum well below
+# Every server. A job that writes without end then fills only its own prefix. Keep the sum well below
 # the smallest disk: see docs/incidents.md.
 
 grapevine {

@@ -141,27 +141,18 @@ function partShown(value: unknown, caller: Caller): unknown {
   );
 }
 
-const untold =
-  'a gateway of an earlier release wrote this text, so it is hidden from a token that may not read all names';
-
-function planShown({ redacted, ...plan }: Plan, caller: Caller): Plan {
+function planShown({ redacted, ...plan }: Plan, caller: Caller): Omit<Plan, 'redacted'> {
   const { rights } = caller;
   const readsEntries =
     readsCatalog(caller) && rights.allowsEvery('query', 'read') && rights.allowsEvery('session', 'read');
   return {
     ...plan,
-    ...(plan.access &&
-      !rights.allowsPlain('acl', 'read') && { access: redacted?.access ?? plan.access.map(() => untold) }),
-    ...(plan.needs &&
-      !readsEverything(caller) && {
-        needs: redacted?.needs ?? plan.needs.map(({ phase }) => ({ phase, what: untold })),
-      }),
-    ...(plan.leftBehind &&
-      !readsEntries && { leftBehind: redacted?.leftBehind ?? plan.leftBehind.map(() => untold) }),
-    ...(plan.settings &&
-      !readsAgents(caller) && {
-        settings: plan.settings.map((line) => line.replace(/ = .*/, ` = ${hidden}`)),
-      }),
+    ...(!rights.allowsPlain('acl', 'read') && { access: redacted.access }),
+    ...(!readsEverything(caller) && { needs: redacted.needs }),
+    ...(!readsEntries && { leftBehind: redacted.leftBehind }),
+    ...(!readsAgents(caller) && {
+      settings: plan.settings.map((line) => line.replace(/ = .*/, ` = ${hidden}`)),
+    }),
     ...(plan.refusedEndpointHosts && {
       refusedEndpointHosts: Object.fromEntries(
         Object.entries(plan.refusedEndpointHosts).map(([path, hosts]) => [
@@ -173,18 +164,16 @@ function planShown({ redacted, ...plan }: Plan, caller: Caller): Plan {
       ),
     }),
     prefixes: plan.prefixes.filter(({ prefix }) => sees(caller, prefix)),
-    ...(plan.locks && {
-      locks: {
-        ...plan.locks,
-        some: plan.locks.some
-          .filter(({ key }) => sees(caller, key))
-          .map((lock) =>
-            caller.rights.allows('session', lock.node, 'read')
-              ? lock
-              : { ...lock, node: hidden, sessionName: hidden, ttl: '' },
-          ),
-      },
-    }),
+    locks: {
+      ...plan.locks,
+      some: plan.locks.some
+        .filter(({ key }) => sees(caller, key))
+        .map((lock) =>
+          caller.rights.allows('session', lock.node, 'read')
+            ? lock
+            : { ...lock, node: hidden, sessionName: hidden, ttl: '' },
+        ),
+    },
     remarks: plan.remarks.map((remark) => ({
       ...remark,
       some: remark.some.filter((key) => sees(caller, key)),
@@ -223,8 +212,8 @@ function statusShown(gateway: GatewayAnswer, caller: Caller): object {
 }
 
 function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
-  return gates.map(({ keys, namesCatalog, redacted = untold, cause, ...gate }) => {
-    // Release 0.6, whose gates have no question, does not say which of them quote a problem.
+  return gates.map(({ keys, namesCatalog, redacted = hidden, cause, ...gate }) => {
+    // A gate without a row has no question, and does not say whether it quotes a problem.
     const isUntold = gate.state !== 'green' && gate.question === undefined && !keys && !namesCatalog;
     if (cause || isUntold) return { ...gate, detail: textShown(gate.detail, cause, caller) };
     const detail = (keys ?? [])

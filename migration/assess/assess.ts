@@ -98,25 +98,25 @@ export async function assess(options: AssessOptions): Promise<Assessment> {
       sessions: plan.sessions,
       preparedQueries: plan.preparedQueries,
       initialCopyMs: plan.backfillMsEstimated,
-      reads: plan.reads ?? [],
+      reads: plan.reads,
     },
     leftBehind: [
       ...(uncopied.count > 0 ? [`${uncopiedText(uncopied)}. Split, rename or delete them`] : []),
-      ...(plan.leftBehind ?? []),
+      ...plan.leftBehind,
       ...(await helmChartLines(context.consul)),
     ].map(sentence),
     needs: [
-      ...(plan.needs ?? []),
-      ...(plan.datacenters ?? []).map((state) => ({
+      ...plan.needs,
+      ...plan.datacenters.map((state) => ({
         phase: 'cutover',
         what: `Consul is federated, and ${state}. Each datacenter needs gateways of its own`,
       })),
     ],
-    settings: plan.settings ?? [],
+    settings: plan.settings,
     watchedMs: options.watchMs,
     prefixes: prefixes.slice(0, prefixesShown),
     prefixesOmitted: Math.max(0, prefixes.length - prefixesShown),
-    locks: plan.locks ?? { count: 0, some: [] },
+    locks: plan.locks,
     distances,
     notSeen: [
       ...(lacking?.map(lackText) ?? ['this Consul does not tell what the token may read']),

@@ -139,10 +139,8 @@ export const gatewayFactsSchema = z.object({
   evidenceMs: z.number().positive().nullish(),
   /** Keys of the rules below the prefix whose reads are compared. */
   keys: z.number().nullish(),
-  /** Trouble with replication, of each rule. */
+  /** Trouble with replication, of each rule. It names no key or service. */
   copyTroubles: z.array(z.string().max(problemLengthMax)).max(1000).nullish(),
-  /** They name no key or service. Those of release 0.6 may. */
-  areTroublesPublic: z.boolean().optional(),
   usedEndpoints: z.record(z.string().max(1024), z.number()),
   /** Contested keys. */
   quarantined: z.number(),

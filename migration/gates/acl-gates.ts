@@ -48,8 +48,8 @@ export async function passAclGates(
   const enterprise = await enterpriseProblem(sides.source);
   const request = { method: 'GET', path: checkPath, bytesMax: answerBytesMax, blocksMs: checkMs } as const;
   const { status, text } = await answerTo(sides.target, request);
-  // An earlier release has no such endpoint, and a fleet without migration.source cannot ask Consul.
-  if (![200, 404, 409, 501].includes(status))
+  // A fleet without migration.source cannot ask Consul.
+  if (status !== 200 && status !== 409)
     throw new Error(`${sides.target.address}: ${status} ${text.slice(0, 500)}`);
   const { gates, keyListPolicy } = checkForm.parse(status === 200 ? JSON.parse(text) : {});
   const lacksKeyListPolicy = keyListPolicy && !target.keyListPolicy;
@@ -74,9 +74,7 @@ export async function passAclGates(
   return {
     lines:
       gates.length === 0
-        ? [
-            "Permissions were not compared with Consul's: that takes gateways of this release with migration.source",
-          ]
+        ? ["Permissions were not compared with Consul's: no gateway has migration.source"]
         : gates.map(
             ({ name, state, detail }) => `${name}${state === 'green' ? '' : ' (skipped)'}: ${detail}`,
           ),

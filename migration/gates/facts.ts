@@ -96,7 +96,7 @@ export interface ReverseFact {
   readonly quarantined: number;
   /** Too many keys waited: the rollback needs a new copy. */
   readonly lost: boolean;
-  /** Left out for the catalog, and by gateways of earlier releases. */
+  /** Left out for the catalog. */
   readonly uncopied?: UncopiedKeys | undefined;
   readonly problem: string | undefined;
   readonly cause?: Cause | undefined;

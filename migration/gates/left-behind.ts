@@ -87,7 +87,7 @@ function listed(names: readonly string[], mark: Mark): string {
 /** Undefined: the gateway that would know does not tell. */
 export function judgeUncopiedKeys(uncopied: UncopiedKeys | undefined): GateFinding {
   if (uncopied === undefined)
-    return warning(() => 'keys could not be checked: no gateway of this release is replicating them');
+    return warning(() => 'keys could not be checked: no gateway is replicating them');
   if (uncopied.count === 0) return clean('every key can be copied');
   const detail =
     `${uncopiedText(uncopied)}. Clients of the gateways cannot read such a key. Split, rename or delete it at Consul; ` +

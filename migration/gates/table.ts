@@ -312,8 +312,7 @@ export const gateTable: readonly Row[] = [
     steps: ['import'],
     // The gateways judge it when they are asked for the pause (../once/acl-switch.ts).
     requires: 'Every gateway can hold writes of ACLs during their import.',
-    remedy:
-      'Start or upgrade the gateways that the gate names. `migrate finish -without` leaves out one that is down.',
+    remedy: 'Start the gateways that the gate names. `migrate finish -without` leaves out one that is down.',
   },
   {
     name: 'acl-auth-methods',

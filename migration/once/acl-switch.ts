@@ -105,33 +105,19 @@ export async function askPause(
     if (!skip.includes(secondariesGate)) {
       throw new RedGate(
         secondariesGate,
-        `${risk}. Start or upgrade those gateways, or give "grapevine migrate finish" one that is down with ` +
+        `${risk}. Start those gateways, or give "grapevine migrate finish" one that is down with ` +
           `-without NODE.DATACENTER. Skip this gate only if nothing changes global ACLs there meanwhile`,
       );
     }
     say(`${secondariesGate} (skipped): ${risk}`);
-    // Gateways of 0.6 refuse this field, and never ask for it.
     ({ status, text } = await put(gateway, pausePath, { dryRun, without, skipsSecondaries: true }));
   }
   if (status === 200) return z.object({ id: z.string().nullable() }).parse(JSON.parse(text)).id ?? undefined;
-  const isOlder = status === 404 || status === 501;
-  if (isOlder && !(await isMigrating(gateway))) return undefined;
-  const why = isOlder
-    ? `${gateway.address} cannot hold writes of ACLs: upgrade every gateway first`
-    : text.slice(0, 1000);
+  const why = text.slice(0, 1000);
   throw new RedGate(writePauseGate, `${why}. Skip this gate only if nothing changes ACLs meanwhile`);
 }
 
-async function isMigrating(gateway: Requester): Promise<boolean> {
-  const { status, text } = await answerTo(gateway, {
-    method: 'GET',
-    path: '/v1/grapevine/migration/status',
-    bytesMax: answerBytesMax,
-  });
-  return status !== 404 && !/"rules":\s*\[\]/.test(text);
-}
-
-/** Without a pause, the lists are put in force once two readings agree. Earlier releases take only whole lists. */
+/** Without a pause, the lists are put in force once two readings agree. */
 async function switchWhenQuiet(how: Switch, first: Reading): Promise<Reading> {
   const { gateway, signal, read } = how;
   for (let attempt = 1, sent = first; ; attempt++) {

@@ -32,8 +32,7 @@ export class HttpTarget implements MirrorTarget {
       timeline: fields.int('Timeline'),
       cursors: fields.stringMap('Cursors'),
       gatewayNode: fields.string('GatewayNode'),
-      // Gateways before 0.2 do not answer it.
-      gatewayNodes: [...new Set([fields.string('GatewayNode'), ...fields.strings('GatewayNodes')])],
+      gatewayNodes: fields.strings('GatewayNodes'),
       datacenter: fields.string('Datacenter'),
       otherSources: fields.strings('OtherSources'),
     };

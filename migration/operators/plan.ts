@@ -65,18 +65,18 @@ export interface Plan {
   readonly nodes: number;
   readonly sessions: number;
   readonly preparedQueries: number;
-  /** `some`: the first hundred, beginning with those that a swap releases. Left out by earlier releases. */
-  readonly locks?: { readonly count: number; readonly some: readonly PlannedLock[] };
-  /** What steps need that is not so yet, in the order of the steps. Gateways of earlier releases do not say it. */
-  readonly needs?: readonly { readonly phase: Phase; readonly what: string }[];
-  /** Lines of HCL that give the gateways the settings of Consul's servers. Left out by earlier releases. */
-  readonly settings?: readonly string[];
-  /** What no step moves, and what to do about it. Gateways of earlier releases do not say it. */
-  readonly leftBehind?: readonly string[];
-  /** The same lines without names, for a token that may not read those. Releases up to 0.7 leave them out. */
-  readonly redacted?: Required<Pick<Plan, 'access' | 'needs' | 'leftBehind'>>;
-  /** The other datacenters of Consul's federation and their state, a line each. Left out by earlier releases. */
-  readonly datacenters?: readonly string[];
+  /** `some`: the first hundred, beginning with those that a swap releases. */
+  readonly locks: { readonly count: number; readonly some: readonly PlannedLock[] };
+  /** What steps need that is not so yet, in the order of the steps. */
+  readonly needs: readonly { readonly phase: Phase; readonly what: string }[];
+  /** Lines of HCL that give the gateways the settings of Consul's servers. */
+  readonly settings: readonly string[];
+  /** What no step moves, and what to do about it. */
+  readonly leftBehind: readonly string[];
+  /** The same lines without names, for a token that may not read those. `shownTo` removes them. */
+  readonly redacted: Pick<Plan, 'access' | 'needs' | 'leftBehind'>;
+  /** The other datacenters of Consul's federation and their state, a line each. */
+  readonly datacenters: readonly string[];
   /** Who uses which keys, and the zones that would suit them. The gateway that was asked adds it. */
   readonly usage?: UsageSummary;
   /** What is odd about keys: how often, and a few of them. */
@@ -87,11 +87,11 @@ export interface Plan {
   }[];
   /** Endpoints that clients used through the gateways and that are refused here, with how often. */
   readonly refusedEndpoints: Readonly<Record<string, number>>;
-  /** Some hosts that have called each of them. Left out by releases up to 0.8. */
+  /** Some hosts that have called each of them. */
   readonly refusedEndpointHosts?: Readonly<Record<string, readonly string[]>> | undefined;
   readonly backfillMsEstimated: number;
-  /** What replication will read from Consul, in sentences. Left out by earlier releases. */
-  readonly reads?: readonly string[];
+  /** What replication will read from Consul, in sentences. */
+  readonly reads: readonly string[];
   /** What the token may not see, and what could not be read. */
   readonly blind: readonly string[];
 }
@@ -251,7 +251,7 @@ export async function planMigration(
     ...(await uncopiedState(context.consul, context.settings.autopilot ?? autopilotDefaults)).map(nameless),
     ...(await tried('the fields of the catalog', () => unkeptLines(reader, { sessions, queries }), [])),
   ];
-  const lines = (form: keyof Naming): NonNullable<Plan['redacted']> => ({
+  const lines = (form: keyof Naming): Plan['redacted'] => ({
     access: [...new Set(access.map((line) => line[form]))],
     needs: needs.map((need) => ({ phase: need.phase, what: need[form] })),
     leftBehind: left.map((line) => line[form]),
@@ -340,11 +340,11 @@ export function withMissingSettings(
   { missing, advised = [], unchecked, closedPorts }: SettingsStatus,
 ): Plan {
   const ports = closedPorts ? [{ phase: 'local-reads', what: closedPortsText(closedPorts) } as const] : [];
-  const { needs = [], redacted } = plan;
+  const { needs, redacted } = plan;
   return {
     ...plan,
     needs: [...needs, ...ports],
-    ...(redacted && { redacted: { ...redacted, needs: [...redacted.needs, ...ports] } }),
+    redacted: { ...redacted, needs: [...redacted.needs, ...ports] },
     ...(unchecked.length === 0 && { settings: settingsBlock([...missing, ...advised]) }),
   };
 }

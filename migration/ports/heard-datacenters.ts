@@ -11,7 +11,7 @@ export const datacenterProgressForm = z.object({
   acls: z.object({ state: z.enum(['consul', 'paused', 'imported']), stamp: z.number() }),
   /** Its gateways have left the WAN pool, or were removed from it. */
   isGone: z.boolean(),
-  /** It needs no Consul any more. Release 0.7 leaves it out. */
+  /** It needs no Consul any more. What release 0.7 has stored lacks it. */
   isDone: z.boolean().optional(),
 });
 

@@ -180,7 +180,7 @@ export interface ReplicationProgress {
   readonly lagMs: number;
   /** A `LagCause`. Undefined: the lag is small, or no cause stands out. */
   readonly lagCause?: string | undefined;
-  /** The lag of the status of checks alone. This and the next two are left out by a copier of release 0.4. */
+  /** The lag of the status of checks alone. */
   readonly healthLagMs?: number | undefined;
   /** The age of the last search for changes that wake no watch. */
   readonly auditAgeMs?: number | undefined;
@@ -193,7 +193,7 @@ export interface ReplicationProgress {
   readonly breaker: string | undefined;
   /** The index of Consul up to which everything was compared. */
   readonly verifiedThroughIndex: number;
-  /** Left out for the catalog, and by a copier of an earlier release. */
+  /** Left out for the catalog. */
   readonly uncopied?: UncopiedKeys | undefined;
   /** Why replication does not go on; undefined: it does. */
   readonly problem: string | undefined;

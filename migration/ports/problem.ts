@@ -15,7 +15,7 @@ const summaries = {
 
 export const problemKinds = Object.keys(summaries) as readonly (keyof typeof summaries)[];
 
-/** The data of a problem. It stands beside the text, which is all that release 0.6 sends and reads. */
+/** The data of a problem. It stands beside the text. */
 export interface Cause {
   readonly kind: keyof typeof summaries;
   /** The keys that the text names, or that it names nodes and services. Left out: it quotes an error, and so may name anything. */

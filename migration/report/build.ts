@@ -11,7 +11,7 @@ import type {
   SweepEvidence,
 } from './evidence/snapshot.ts';
 import { differenceInterval } from './evidence/statistics.ts';
-import { sumScopes, withoutEarlierMeasures, type ScopeSum } from './evidence/sums.ts';
+import { sumScopes, type ScopeSum } from './evidence/sums.ts';
 import { countedOf, groupBy, intervalOf, quantilesOf, rateOf, type CountedCells } from './counts.ts';
 import { decisionOf } from './decision.ts';
 import { listDifferences } from './differences.ts';
@@ -186,7 +186,7 @@ function sharesOf(
 }
 
 function probesOf(parts: readonly EvidencePart[]): Report['probes'] {
-  const probes = parts.flatMap((part) => part.probes ?? []);
+  const probes = parts.flatMap((part) => part.probes);
   if (probes.length === 0) return undefined;
   const writes = emptyHistogram();
   for (const probe of probes) addHistogram(writes, probe.writes);
@@ -216,12 +216,12 @@ function scoped(part: EvidencePart, scope: Rule | undefined): EvidencePart {
   return {
     ...part,
     cells: part.cells.filter(within),
-    scopes: part.scopes.filter(within).map(withoutEarlierMeasures),
+    scopes: part.scopes.filter(within),
     timeline: part.timeline.filter(within),
     samples: part.samples.filter(within),
     sweeps: part.sweeps.filter(within),
-    ...(part.differences && { differences: part.differences.filter(within) }),
-    ...(part.probes && { probes: part.probes.filter(within) }),
+    differences: part.differences.filter(within),
+    probes: part.probes.filter(within),
     ...(part.distinct && { distinct: part.distinct.filter(within) }),
   };
 }

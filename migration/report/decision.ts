@@ -1,6 +1,6 @@
 import type { RuleRef } from './evidence/window.ts';
-import { comparedRules, gateLine, responsesGate, ruleName, thinEvidenceText } from './gates.ts';
-import { reportMinor, type Gate, type Report } from './model.ts';
+import { comparedRules, gateLine, ruleName, thinEvidenceText } from './gates.ts';
+import { type Gate, type Report } from './model.ts';
 import { clockText, msText } from './number-text.ts';
 import { failingKinds } from './responses.ts';
 import { reportRowOf } from './gate-table.ts';
@@ -46,9 +46,6 @@ function isOfEvidence(name: string): boolean {
  */
 export function gatesForStep(report: Report, isCutover: boolean): readonly Gate[] {
   const all = (report.gate ?? []).filter(({ state }) => state !== 'off');
-  // A saved report of an earlier release has the responses, but not their gate.
-  if (!all.some(({ name }) => name === 'responses'))
-    all.push({ name: 'responses', ...responsesGate({ ...report, minor: reportMinor }) });
   if (isCutover) return all;
   return all
     .filter(({ name }) => reportRowOf(name)?.steps?.includes('local-reads'))

@@ -4,7 +4,6 @@ import { groupBy, sumOf } from './counts.ts';
 import { iso } from './number-text.ts';
 import type { Report, ReportDifference, ReportSample } from './model.ts';
 import type { RunFacts } from './run-facts.ts';
-import { samplesOf } from './samples.ts';
 
 // Which entries differed lastingly, for which clients, when, and why.
 
@@ -18,7 +17,7 @@ export function listDifferences(
 ): readonly ReportDifference[] {
   const marks = parts.flatMap((part) => part.marks).toSorted((a, b) => a.atMs - b.atMs);
   const records = parts.flatMap((part) =>
-    (part.differences ?? []).map((each) => ({
+    part.differences.map((each) => ({
       ...withSweeps(each, part, parts),
       gateway: part.gateway.name,
     })),
@@ -51,16 +50,12 @@ export function listDifferences(
     },
   );
   const isOngoing = ({ state }: ReportDifference): number => Number(state === 'ongoing');
-  // Earlier releases kept only samples, and an upgraded gateway goes on from these.
-  const ofEarlierReleases = ofSamples(
-    samplesOf(parts.filter(({ differences = [] }) => differences.length === 0)),
-  );
-  return [...rows, ...ofEarlierReleases]
+  return rows
     .toSorted((a, b) => isOngoing(b) - isOngoing(a) || (b.lastSeenAt ?? '').localeCompare(a.lastSeenAt ?? ''))
     .slice(0, differencesMax);
 }
 
-/** The lasting differences of any report. Those of earlier releases and of `migrate compare` have only samples of them. */
+/** The lasting differences of any report. One of `migrate compare`, or of the first releases, has only samples of them. */
 export function differencesOf(report: Report): readonly ReportDifference[] {
   return report.differences ?? ofSamples(report.samples);
 }

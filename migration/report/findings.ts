@@ -5,7 +5,7 @@ import { differencesOf } from './differences.ts';
 import { acrossText, oneReadIn } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { clockText, msText, timeText } from './number-text.ts';
-import { failuresOfOlderGateways, failureTexts, unseenTexts } from './responses.ts';
+import { unlistedFailures, failureTexts, unseenTexts } from './responses.ts';
 import { subjectGaps } from './subjects/subject-text.ts';
 import { seenWritesText } from './traffic.ts';
 import { consistencyTexts, effectiveCount } from './staleness.ts';
@@ -38,7 +38,7 @@ export function findingsOf(report: Report): readonly string[] {
 
 /** `1 read in 1,800`: the highest share of differing reads that is plausible. Undefined: too few reads bound it. */
 export function boundText({ totals, histograms, coverage, run: { sampling } }: Report): string | undefined {
-  // Releases up to 0.8 never compared most names.
+  // In data of releases up to 0.8, most names were never compared.
   const isByName = sampling.kind === 'key-hash' ? sampling.percent !== 100 : Boolean(coverage.sampledByName);
   if (totals.compared < samplesMin || isByName) return undefined;
   // Samples of unequal weight say less than their number suggests.
@@ -72,7 +72,7 @@ function gatewayErrorsText({ totals: { errors } }: Report): string {
 }
 
 function errorsText(report: Report): string {
-  const failed = failuresOfOlderGateways(report) ?? 0;
+  const failed = unlistedFailures(report) ?? 0;
   return failed === 0 ? '' : `${plural(failed, 'request')} of clients got an error from a gateway.`;
 }
 

@@ -317,8 +317,7 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
 
 /** It is off in a report from before 1.7, so that `report gate` keeps its exit code for a saved one. */
 export function responsesGate(report: Report): ReportFinding {
-  const limit = (report.minor ?? 0) < 7 ? null : 'at most half of each kind';
-  return gate('Requests that fail', limit, () => {
+  return gate('Requests that fail', 'at most half of each kind', () => {
     const failing = failingKinds(report);
     return failing.length > 0
       ? { state: 'red', observed: failing.join(' ') }

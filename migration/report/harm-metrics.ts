@@ -3,7 +3,7 @@ import type { Judged } from './judge-metric.ts';
 import type { Report } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import { quantile } from './evidence/histogram.ts';
-import { failuresOfOlderGateways } from './responses.ts';
+import { unlistedFailures } from './responses.ts';
 import { slowdownOf } from './staleness-metrics.ts';
 
 // The metrics of a diff that have no useful confidence interval: counts and times from the operation of the migration.
@@ -47,7 +47,7 @@ const figures: readonly Figure[] = [
   {
     name: 'failed-requests',
     title: 'requests that got an error from a gateway',
-    of: failuresOfOlderGateways,
+    of: unlistedFailures,
     text: count,
     changeMin: 1,
     cause: 'the gateways could not reach Consul, or were overloaded',
@@ -132,7 +132,7 @@ const figures: readonly Figure[] = [
 ];
 
 export function harmMetricsOf(a: Report, b: Report): readonly Judged[] {
-  const hasRates = b.responses !== undefined && failuresOfOlderGateways(b) === 0;
+  const hasRates = b.responses !== undefined && unlistedFailures(b) === 0;
   // The share of a random sample falls as a site gets busier, which is no sign of harm.
   const isThinned = ({ run, coverage: { reads = 0, sampled = 0, busy = 0 } }: Report): boolean =>
     run.sampling.kind === 'random' && run.sampling.percent === 100 && sampled + busy < 0.9 * reads;

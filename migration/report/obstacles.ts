@@ -1,5 +1,4 @@
 import { count } from '../../compat/text/format.ts';
-import { rehearsalPrefix } from '../../src/state/migration/phases.ts';
 import { ruleName } from './gates.ts';
 import type { Report } from './model.ts';
 import type { DiffLimits } from './thresholds.ts';
@@ -49,11 +48,8 @@ export function loadNotes(a: Report, b: Report, { loadTolerance }: DiffLimits): 
 }
 
 function whatOf({ coverage, run }: Report): string {
-  // Reports of earlier releases can have that prefix.
-  const prefixes = coverage.prefixes.filter((prefix) => prefix !== rehearsalPrefix);
-  const hasKeys = coverage.kv && (prefixes.length > 0 || coverage.prefixes.length === 0);
   const parts = [
-    hasKeys && `keys ${prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
+    coverage.kv && `keys ${coverage.prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
     coverage.catalog && 'catalog',
     run.scope !== undefined && `only ${ruleName(run.scope)}`,
   ];

@@ -5,6 +5,7 @@ import { reportModel, reportSchemaName, type Report } from './model.ts';
 import { thresholdsModel, thresholdsSchemaName, type Thresholds } from './thresholds.ts';
 import { hasMoreValues } from '../../compat/wire/json-size.ts';
 import { firstProblems, type Problem } from './first-problems.ts';
+import { upgradeReport } from './upgrade-report.ts';
 
 /** Longer files are refused. */
 export const reportLengthMax = 256 * 1024 * 1024;
@@ -18,7 +19,7 @@ const bytesPerValueMin = 8;
 const valuesAllowed = 500_000;
 
 /**
- * Parses a report of shadow reads or of `migrate compare`. Fields that a later minor version added are ignored. The error
+ * Parses a report of shadow reads or of `migrate compare`, of any release. Fields that a later minor version added are ignored. The error
  * is one line that says what is wrong.
  */
 export function parseReport(text: string): Result<Report, string> {
@@ -35,7 +36,9 @@ export function parseReport(text: string): Result<Report, string> {
   const parsed = checked(reportModel, json.value);
   if (!parsed.ok) return err(`it says ${reportSchemaName} but is not: ${parsed.error}`);
   const wrong = contradictionOf(parsed.value);
-  return wrong === undefined ? parsed : err(`its numbers contradict each other: ${wrong}`);
+  return wrong === undefined
+    ? ok(upgradeReport(parsed.value))
+    : err(`its numbers contradict each other: ${wrong}`);
 }
 
 export function parseThresholds(text: string): Result<Thresholds, string> {

@@ -40,8 +40,8 @@ export function ownFailures(rows: Responses = []): number {
   return total(rows.filter((row) => isFailure(row) && row.by !== 'consul'));
 }
 
-/** Gateways up to release 0.4 count only their own errors, in one figure. */
-export function failuresOfOlderGateways({ coverage: { failed }, responses }: Report): number | undefined {
+/** The gateways' own errors that are in no row of `responses`. Data of releases up to 0.4 has only their sum. */
+export function unlistedFailures({ coverage: { failed }, responses }: Report): number | undefined {
   return failed && Math.max(0, failed - ownFailures(responses));
 }
 
@@ -141,12 +141,10 @@ export function unseenTexts(report: Report): readonly string[] {
   const {
     responses,
     coverage: { hosts, tooLarge = 0 },
-    gateways = [],
   } = report;
   if (responses === undefined) return [];
   const idle = requestKinds.filter((kind) => kind !== 'other' && !responses.some((row) => row.kind === kind));
   const interrupted = interruptedGateways(report);
-  const older = gateways.filter(({ startedAt }) => startedAt === undefined).map(({ name }) => name);
   const direct = hosts?.direct ?? 0;
   return [
     idle.length > 0 && `${idle.map(kindName).join(', ')}. No client sent any.`,
@@ -156,7 +154,6 @@ export function unseenTexts(report: Report): readonly string[] {
       `${count(direct)} of ${plural(direct + (hosts?.swapped ?? 0), 'host')}, whose agents still ask Consul directly.`,
     hosts?.direct === null && 'hosts that still ask Consul directly. Consul did not say how many there are.',
     interrupted.length > 0 && `requests to ${interrupted.join(', ')} during a restart or an outage.`,
-    older.length > 0 && `the responses of ${older.join(', ')}, which an earlier release does not count.`,
   ].flatMap((text) => (text === false ? [] : `Not seen: ${text}`));
 }
 

@@ -92,7 +92,6 @@ export function consistencyTexts(report: Report): readonly string[] {
     coverage: { sampledByName = 0 },
   } = report;
   const [{ share, staleness }, slowest] = [consistencyOf(report), slowestGateway(report)];
-  const older = gateways.filter(({ arrivals }) => arrivals === undefined).map(({ name }) => name);
   const worst = histograms?.staleness.high.max
     ? ` The stalest sample was behind by ${rangeText(quantileRange(histograms.staleness, 1))}, and the 99th percentile is ${staleness}.`
     : '';
@@ -105,10 +104,7 @@ export function consistencyTexts(report: Report): readonly string[] {
       measuresArrivals(report) &&
       gateways.length > 1 &&
       'No change was timed, so it is not known for how long another gateway may lack a write.',
-    measuresArrivals(report) &&
-      older.length > 0 &&
-      `Not seen: the changes from and to ${older.join(', ')}, which an earlier release does not time.`,
     sampledByName > 0 &&
-      `Not seen: how many of ${plural(sampledByName, 'read')} before the upgrade, or at an earlier release, were stale.`,
+      `Not seen: how many of ${plural(sampledByName, 'read')} before the upgrade were stale.`,
   ].flatMap((text) => text || []);
 }

@@ -97,11 +97,7 @@ export function notesOf(report: Report, parts: readonly EvidencePart[], facts: R
   if (facts.window?.isPast === true)
     notes.push('Phases, lag and the other operations are those of now, not of the window.');
   for (const part of parts) {
-    if (part.differences === undefined && facts.window !== undefined)
-      notes.push(
-        `Gateway ${part.gateway.name} is of an earlier release, which keeps no windows: all that it ever counted is included.`,
-      );
-    for (const { failure } of part.probes ?? [])
+    for (const { failure } of part.probes)
       if (failure !== '') notes.push(`Probes at gateway ${part.gateway.name}: ${failure}.`);
     const ageMs = Date.parse(run.finishedAt) - part.untilMs;
     if (ageMs > 60_000) notes.push(`What gateway ${part.gateway.name} counted is ${msText(ageMs)} old.`);

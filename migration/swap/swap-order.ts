@@ -30,7 +30,7 @@ export const reconnectText =
 export const outsideWatchersText =
   'a step between shadow and local-reads changes all indexes, and a rollback changes some. Each "consul watch" then runs its handler, ' +
   'on all hosts at once, and so does any program that acts on a new index: pause those that restart an application. The watches in ' +
-  "an upgraded light agent's files run only if their data differs";
+  "a light agent's files run only if their data differs";
 
 export const plainSwapText =
   'Without -keep-node a swap renames the host at Consul, and ends its sessions. For that swap, put "SWAP_FLAGS=" into ' +

@@ -10,18 +10,7 @@ getent passwd grapevine >/dev/null ||
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload || true
 
-# SIGALRM ends an agent without leaving, so its node keeps its locks. Releases up to 0.5 do not catch it, and end at once. That
-# is harmless for a light agent, but a gateway of those releases gets SIGTERM, so that it hands over what it leads.
-restart_signal() {
-  process=/proc/$(systemctl show --value --property=MainPID "$1")
-  caught=$(sed -n 's/^SigCgt:.*\(....\)$/\1/p' "$process/status" 2>/dev/null)
-  if [ $((0x${caught:-0} & 0x2000)) = 0 ] && readlink "$process"/fd/* 2>/dev/null | grep -q '/grapevine\.db$'; then
-    echo SIGTERM
-  else
-    echo SIGALRM
-  fi
-}
-
+# SIGALRM ends an agent without leaving, so its node keeps its locks.
 # The settings are a drop-in, because the unit may be an older copy in /etc, and systemd before 244 has no RestartKillSignal.
 # Without ExecStopPost the stand-in consul.service stays active. The job mode keeps units that require the agent running.
 restart() (
@@ -29,13 +18,12 @@ restart() (
   drop_in=/run/systemd/system/$1.d/zz-grapevine-upgrade.conf
   trap 'rm -f "$drop_in"; systemctl daemon-reload' EXIT
   trap 'exit 1' HUP INT TERM
-  signal=$(restart_signal "$1")
   # A swapped host's placeholder must keep running.
   if [ "$1" = grapevine.service ]; then mode=mixed; else mode=process; fi
   # A slow ExecStartPre of the site would cost the machine its locks. Its ExecStartPost has run, and is not undone.
   if [ "$1" = consul.service ]; then pre='ExecStartPre= ExecStartPost='; else pre=; fi
   mkdir -p "${drop_in%/*}" &&
-    printf '%s\n' '[Service]' "KillSignal=$signal" "RestartKillSignal=$signal" "KillMode=$mode" SuccessExitStatus=SIGALRM \
+    printf '%s\n' '[Service]' KillSignal=SIGALRM RestartKillSignal=SIGALRM "KillMode=$mode" SuccessExitStatus=SIGALRM \
       ExecStopPost= $pre >"$drop_in" &&
     systemctl daemon-reload &&
     systemctl try-restart --job-mode=ignore-requirements "$1"

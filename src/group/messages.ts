@@ -37,7 +37,7 @@ export interface Held {
   /** On disk, or kept until what it rests on has come: it need not be sent again. */
   readonly received: number;
   readonly mayLead: boolean;
-  /** See `Server.diskMs`. Earlier releases leave it out. */
+  /** See `Server.diskMs`. */
   readonly diskMs: number;
 }
 

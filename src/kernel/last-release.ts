@@ -30,3 +30,9 @@ export const readinessFlags = { keepsNodes: true } as const;
 
 /** In its response to `attach`. Without it, that agent sends its whole node with each change, in a field that is no longer read. */
 export const attachedFlags = { takesChanges: true } as const;
+
+/** In the reply to the call `report-facts`. Without it, a report that 0.9 makes does not say what the problems of replication are. */
+export const reportFactsFlags = { areTroublesPublic: true } as const;
+
+/** In a gateway's response to CONNECT. Without it, a light agent of 0.9 sends no pings on a multiplexed connection. */
+export const pingsHeaderLine = 'x-grapevine-pings: 1\r\n';

@@ -6,7 +6,7 @@ import { rpcMessage, type RpcMessage } from './requests/rpc-messages.ts';
 
 /** Every message between gateways. */
 export type Message = Content & {
-  /** The sender's removals (see `LogRemoval`). They are encoded after the content, where earlier releases ignore them. */
+  /** The sender's removals (see `LogRemoval`). They are encoded after the content. */
   readonly removals?: readonly number[];
 };
 

@@ -43,8 +43,8 @@ import type {
 // reordering: each says something that stays true, or asks for something.
 
 /**
- * How many logs of a context stand in the field that every release reads, and refuses if it is longer. Further ones stand at the
- * end of the message, where earlier releases pass over them.
+ * How many logs of a context stand in the field that release 0.9 refuses if it is longer. Further ones stand at the end of the
+ * message.
  */
 export const contextMax = 256;
 
@@ -77,9 +77,9 @@ export interface AckMessage {
 export interface WantMessage extends OriginRanges {
   readonly kind: 'want';
   readonly by: string;
-  /** `Stability.safeS` of the asker. A gateway before 0.5 sends no entries if it has collected tombstones beyond it. */
+  /** Unused: see `wantFields`. */
   readonly safeStampS: number;
-  /** A request waits for the entries, so they are to come over the stream: packets may not reach the asker. Earlier releases ignore it. */
+  /** A request waits for the entries, so they are to come over the stream: packets may not reach the asker. */
   readonly isAwaited?: boolean;
 }
 
@@ -129,7 +129,7 @@ export interface HeadsMessage {
   readonly echo: Echo | null;
   readonly claims: readonly RegionClaim[];
   readonly heads: readonly Head[];
-  /** The sender's wall clock: see `FleetClock`. Earlier releases leave it out. */
+  /** The sender's wall clock: see `FleetClock`. */
   readonly wallMs?: number;
 }
 

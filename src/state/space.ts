@@ -27,7 +27,7 @@ const smallLockBytes = 4096;
 /** By so much new locks may exceed a quota, or a job could avoid it by locking what it writes. */
 const locksBeyondQuotaBytes = 16 * 1024 * 1024;
 
-/** Clients get a refusal that begins so with 507. Between gateways it is a 413, because earlier releases cannot decode a 507. */
+/** Clients get a refusal that begins so with 507. Between gateways it is a 413. */
 export const noSpaceText = 'Insufficient storage: ';
 
 /** A member has this tag while its disk is `low` or `full`. So every gateway can name the fullest ones. */

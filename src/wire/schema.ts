@@ -165,7 +165,7 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
   };
 }
 
-/** A field that older peers do not send: it is then read as `fallback`. */
+/** A field that the last release may not send: it is then read as `fallback`. */
 export function optional<T>(inner: Schema<T>, fallback: T): Schema<T> {
   return {
     pack: (value) => inner.pack(value),

@@ -396,6 +396,7 @@ describe('a light agent whose gateway has ACLs and TLS', () => {
       expect((await attach({ node: { ...node, node: 'host' } })).text).toContain(
         "lacks permission 'node:write'",
       );
+      expect((await attach({}, { home: undefined })).text).toMatch(/too old: .* to 0\.9 first/);
       expect((await attach({}, { datacenter: 'dc2' })).text).toContain('correct datacenter');
       expect((await attach({}, { generation: 2 ** 40 })).text).toBe('{"kind":"generation","next":1}');
       expect(await gateway.json('/v1/health/node/other')).toEqual([]);

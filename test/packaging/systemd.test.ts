@@ -253,10 +253,8 @@ function steps(): void {
     await expectKept();
   });
 
-  test("an upgrade keeps a lock at Consul, also if the old agent does not catch the restart's signal, and stops no dependent unit", async () => {
-    // As up to release 0.5, in the program and in the unit.
-    await host.run(`cd /opt/grapevine/dist; grep -rl SIGALRM --include='*.js' . | xargs sed -i s/SIGALRM/SIGXCPU/g
-      grep -v -e ^RestartKillSignal -e ^KillMode /lib/systemd/system/grapevine-agent.service >${units}/grapevine-agent.service
+  test("an upgrade keeps a lock at Consul, also with a copy of the unit that lacks the restart's signal, and stops no dependent unit", async () => {
+    await host.run(`grep -v -e ^RestartKillSignal -e ^KillMode /lib/systemd/system/grapevine-agent.service >${units}/grapevine-agent.service
       systemctl daemon-reload; systemctl restart grapevine-agent`);
     await expectServed('grapevine', 'database', 'later');
     await eventually(

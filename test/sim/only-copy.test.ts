@@ -4,16 +4,8 @@ import type { SimGateway } from './lib/gateway.ts';
 import { QuietFleet } from './lib/quiet-fleet.ts';
 import { withhold } from './lib/three-regions.ts';
 
-/** `older`: a gateway that replies as release 0.8 does. */
-function leaveProblem(
-  { process: { machine, port, onlyCopy } }: SimGateway,
-  older?: SimGateway,
-): Promise<string | undefined> {
-  return onlyCopy.problem(machine, (to, body, waitMs) =>
-    to === older?.process.machine.nodeId
-      ? Promise.resolve({ ok: true, body: Buffer.from('{}') })
-      : port.call(to, 'zone', body, waitMs),
-  );
+function leaveProblem({ process: { machine, port, onlyCopy } }: SimGateway): Promise<string | undefined> {
+  return onlyCopy.problem(machine, (to, body, waitMs) => port.call(to, 'zone', body, waitMs));
 }
 
 test.each([
@@ -44,15 +36,4 @@ test('two gateways that leave together do not rely on each other', async () => {
   await quiet.pass(2000);
   const [ofOwner] = await quiet.result(Promise.all([leaveProblem(owner), leaveProblem(second)]));
   expect(ofOwner).toContain('may have the only copy');
-});
-
-test('a gateway of release 0.8 does not outvote one that lacks a write, and is believed where it is the only other one', async () => {
-  const quiet = await QuietFleet.start(3, 1);
-  const [owner, older, lagging] = [quiet.at(0), quiet.at(1), quiet.at(2)];
-  withhold([older, lagging], 'precious');
-  await quiet.do(owner, put('precious', 'v'));
-  expect(await quiet.result(leaveProblem(owner, older))).toContain('may have the only copy');
-  lagging.crash('a test');
-  await quiet.pass(30_000);
-  expect(await quiet.result(leaveProblem(owner, older))).toBeUndefined();
 });

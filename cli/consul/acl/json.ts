@@ -39,7 +39,7 @@ export function asStruct(struct: keyof typeof structs, response: object): unknow
   return Object.fromEntries(fields);
 }
 
-/** The variable of a template. Consul spells it `name`, and gateways of earlier releases `Name`. */
+/** The variable of a template. A response spells it `name`, and a request `Name`. */
 export interface Variables {
   readonly name?: string;
   readonly Name?: string;

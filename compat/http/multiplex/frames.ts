@@ -13,7 +13,7 @@ import { FrameReader, frameLengthBytes } from '../../../src/wire/frame-reader.ts
 //                                   data 1, end 1
 //
 // Either side ends a request early with `cancel`. A gateway that stops sends `closing`, and still serves what it receives.
-// A gateway that has sent `pingsHeader` with its 200 responds to `ping` with `pong`.
+// A gateway responds to `ping` with `pong`.
 
 export const Frame = {
   request: 1,
@@ -32,9 +32,6 @@ export type Frame = (typeof Frame)[keyof typeof Frame];
 /** Blocking queries have a connection of their own, so that they never delay renewals, writes or DNS. */
 export const lanes = ['short', 'blocking'] as const;
 export type Lane = (typeof lanes)[number];
-
-/** A gateway of release 0.4 does not send it, and closes a connection that pings. */
-export const pingsHeader = 'x-grapevine-pings';
 
 export const connectTarget = (lane: Lane): string => `grapevine-${lane}`;
 

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { PlainRequest } from '../plain/plain-request.ts';
-import { connectTarget, Frame, Frames, lanes, parseHead, pingsHeader, type RequestHead } from './frames.ts';
+import { pingsHeaderLine } from '../../../src/kernel/last-release.ts';
+import { connectTarget, Frame, Frames, lanes, parseHead, type RequestHead } from './frames.ts';
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
 import type { Serve } from '../exchange.ts';
@@ -78,7 +79,7 @@ export class MultiplexServer {
       this.#connections.delete(frames);
       for (const response of open.values()) response.abandon();
     });
-    socket.write(`HTTP/1.1 200 OK\r\n${pingsHeader}: 1\r\n\r\n`);
+    socket.write(`HTTP/1.1 200 OK\r\n${pingsHeaderLine}\r\n`);
   }
 
   /** Asks the agents to close their connections as soon as their requests have ended. */

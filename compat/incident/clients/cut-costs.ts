@@ -28,7 +28,7 @@ export const dependenciesForm = z.object({
   prefixes: z.array(
     z.object({ place: z.string(), prefix: z.string(), needs: z.string(), requests: z.number() }),
   ),
-  /** The folders of held locks that a place keeps reading, as a standby does. Release 0.8 leaves out this field and the next. */
+  /** The folders of held locks that a place keeps reading, as a standby does. */
   watched: z.optional(z.array(z.object({ place: z.string(), prefix: z.string() }))),
   /** See `Attachments.hasHomeSeed`. */
   hasHomeSeed: z.optional(z.boolean()),

@@ -20,7 +20,7 @@ export interface UsageRow {
   readonly address: string;
   readonly prefix: string;
   readonly uses: Uses;
-  /** A result of `clientHost`. Release 0.7 does not send this field, nor the following ones. */
+  /** A result of `clientHost`. */
   readonly host?: string | undefined;
   /** The row also has requests for deeper prefixes. */
   readonly isFolded?: boolean | undefined;
@@ -43,7 +43,7 @@ export interface Usage {
 
 /** Keys are counted under their first so many segments, and under no longer prefix than this. */
 const [depthMax, prefixLengthMax] = [3, 256];
-/** A gateway of release 0.7 accepts no more than these from another one. */
+/** A gateway accepts no more than these from another one. */
 export const [rowsMax, tiesMax] = [8_192, 1_024];
 
 /** A standby asks at least every ten minutes, which is the longest wait of a blocking query. */

@@ -49,9 +49,9 @@ export interface CopyChange {
   readonly ExtraNames: readonly string[];
   /** Those of them that are tokens and become local ones. The others are deleted. */
   readonly MadeLocal: number;
-  /** Local entries that have another value at home, and the first of their names. Gateways of 0.5 leave these out. */
-  readonly Differing?: number;
-  readonly DifferingNames?: readonly string[];
+  /** Local entries that have another value at home, and the first of their names. */
+  readonly Differing: number;
+  readonly DifferingNames: readonly string[];
 }
 
 const namesMax = 20;
@@ -208,7 +208,7 @@ function planOf(
 
 /** Why a copy needs `-prune`; undefined if it destroys nothing of this datacenter. */
 function lossText(home: string, { isNew, isOutdated, change }: Plan): string | undefined {
-  const { Of, Prefix, Extra, ExtraNames, MadeLocal, Differing = 0, DifferingNames = [] } = change;
+  const { Of, Prefix, Extra, ExtraNames, MadeLocal, Differing, DifferingNames } = change;
   const cannot = `cannot follow ${feedText({ of: Of, prefix: Prefix })} of ${home}`;
   const listed = (names: readonly string[], all: number): string =>
     `${names.slice(0, 5).join(', ')}${all > 5 ? `, and ${all - 5} more` : ''}`;

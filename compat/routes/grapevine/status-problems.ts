@@ -8,18 +8,16 @@ import { spaceProblems, type SpaceStatus } from '../../fleet/space-status.ts';
 import { clientsTag } from '../../fleet/full-cores.ts';
 
 // What needs attention in a fleet. The gateway sends this list to the UI. `grapevine status` derives it from the same
-// response by itself, so that it also works with gateways of earlier releases.
+// response by itself.
 
 /** `/v1/grapevine/status`. */
 export interface StatusView {
   readonly ClusterID: string;
   readonly Gateway: MemberRow & { readonly Version: string };
   readonly Leader: string;
-  /** Earlier releases leave it out. */
   readonly Waiting?: string;
   readonly Members: readonly MemberRow[];
   readonly Zones: readonly ZoneRow[];
-  /** Earlier releases leave it out. */
   readonly Groups?: readonly GroupRow[];
   readonly Origins: readonly OriginRow[];
   readonly Index: number;
@@ -34,7 +32,6 @@ export interface StatusView {
   readonly Quarantined: number;
   readonly Divergence: { readonly Found: number; readonly Repaired: number; readonly Last: string | null };
   readonly Totals: Readonly<Record<string, number>>;
-  /** Gateways of earlier releases do not send these. */
   readonly Regional?: boolean | undefined;
   readonly Copies?: readonly CopyRow[];
   readonly WrongClocks?: readonly { readonly Name: string; readonly OffsetMs: number }[];

@@ -50,7 +50,7 @@ const fields: Readonly<Record<CatalogKind, readonly string[]>> = {
 };
 
 /**
- * Fields that are copied, but left out of digests and comparisons. Copies by older gateways lack them, and another digest under
+ * Fields that are copied, but left out of digests and comparisons. Copies in the data of old releases lack them, and another digest under
  * the same index would look like a restored Consul.
  */
 const uncompared: Readonly<Record<CatalogKind, readonly string[]>> = {

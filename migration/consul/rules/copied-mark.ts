@@ -44,7 +44,7 @@ export function encodeCopiedMark({ step, through, later }: CopiedMark): string {
   return JSON.stringify({ step, through, later: [...later].join('') });
 }
 
-/** Undefined: there is no mark, as after a cutover by release 0.4. */
+/** Undefined: there is no mark, as in a migration that release 0.4 has cut over. */
 export function decodeCopiedMark(text: string): CopiedMark | undefined {
   const json = parseJson(text);
   const mark = json.ok ? shape.safeParse(json.value).data : undefined;

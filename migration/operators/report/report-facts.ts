@@ -1,3 +1,4 @@
+import { reportFactsFlags } from '../../../src/kernel/last-release.ts';
 import { isCompared, isRehearsalRule, type PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { KeyReverseReplication } from '../../reverse/keys/key-reverse-replication.ts';
 import type { BypassControl } from '../../report/bypass/bypass.ts';
@@ -98,7 +99,7 @@ export function openReportFacts(
       heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
       keys: copier.isHere ? keysBelow(prefix) : null,
       copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
-      areTroublesPublic: true,
+      ...reportFactsFlags,
       usedEndpoints: Object.fromEntries(refused.map(([path, count]) => [path, count - (before[path] ?? 0)])),
       quarantined,
       contestedKeys:
@@ -146,12 +147,7 @@ export function operationsOf(
     return ms === null ? undefined : new Date(ms).toISOString();
   };
   const contested = facts.reduce((sum, { quarantined }) => sum + quarantined, 0);
-  const troubles = known(
-    facts.map(
-      ({ copyTroubles, areTroublesPublic }) =>
-        copyTroubles?.map((text) => (areTroublesPublic ? text : troubleText(unknownCause))) ?? null,
-    ),
-  );
+  const troubles = known(facts.map(({ copyTroubles }) => copyTroubles ?? null));
   const terms = peers.list().flatMap(({ member, facts: told }) =>
     (told?.rules ?? []).map(({ of, prefix, step }) => {
       const rule = rules.find((each) => each.of === of && each.prefix === prefix);

@@ -8,7 +8,7 @@
 //
 // Rules:
 // K1. The pause has another whole pass unless every gateway has an unbroken record, and the checkpoint still stands. A gateway that
-//     has restarted, is left out or is of release 0.4 has no record.
+//     has restarted or is left out has no record.
 // K2. The pause also has a whole pass if that is quick. Then no direct write from before the pause is missed.
 // K3. A direct write of a key that is missed is never taken for a copied one (../../consul/rules/copied-mark.ts). One of the catalog
 //     is adopted after the step (closing-pass.ts).
@@ -53,8 +53,7 @@ export class Comparison {
     const { gateway, limits } = this.#deps;
     const { of, prefix } = this.replication.rule;
     this.#gateways = gateways ?? [];
-    this.whyWhole =
-      gateways === undefined ? 'a gateway is left out, or the step is made by release 0.4' : undefined;
+    this.whyWhole = gateways === undefined ? 'a gateway is left out' : undefined;
     await this.#collect(true);
     if (this.whyWhole === undefined) {
       this.checkpoint = await writeCheckpoint(this.#deps, `${of} ${prefix}`).catch(() => undefined);
@@ -142,7 +141,7 @@ export class Comparison {
       const request = { id: this.#id, of, prefix, isFirst };
       const targets = await ask(this.#deps.gateway, name, calls.recordedWrites, request).catch(() => null);
       if (targets === null)
-        this.whyWhole ??= `${name} has no record of its writes (it has restarted, is overloaded, or is of release 0.4)`;
+        this.whyWhole ??= `${name} has no record of its writes (it has restarted, or is overloaded)`;
       return targets ?? [];
     };
     return (await Promise.all(this.#gateways.map(askOne))).flat();

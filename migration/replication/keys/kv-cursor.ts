@@ -49,14 +49,12 @@ export class KvCursor {
     return cursor?.term === this.#rule.term && cursor.timeline === this.#timeline ? cursor.counts : undefined;
   }
 
-  /** Earlier releases require `leaves`, and plan anew if it is empty. */
   readonly withCounts = (counts: ReplicationCounts): Readonly<Record<string, string>> => ({
     [this.#name]: JSON.stringify({
       v: 1,
       timeline: this.#timeline,
       term: this.#rule.term,
       counts,
-      leaves: [],
     }),
   });
 

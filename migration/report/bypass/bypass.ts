@@ -289,7 +289,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       if (isKnown || key.startsWith(gatewayKeys) || mayBeSessionEnd(record) || copier.nodeName === undefined)
         return;
       noteCopied(nameOf({ key, index }));
-      // A copier of an earlier release does not know the call. A client that bypasses the gateways will write again.
+      // The copier may be down. A client that bypasses the gateways will write again.
       askOne(gateway, copier.nodeName, calls.foreignWrite, { key, index, deleted: value === null }).catch(
         () => countNotLookedAt(),
       );

@@ -4,7 +4,6 @@ import { LastingDifferences, type DifferenceRef, type Sighting } from './lasting
 import { Periods, type SavedPeriod } from './periods.ts';
 import { otherPrefixes, Rows, trimClusters } from './rows.ts';
 import { Samples } from './samples.ts';
-import { withoutEarlierMeasures } from './sums.ts';
 import type {
   CellKey,
   MismatchKind,
@@ -82,19 +81,17 @@ export class Evidence {
 
   /**
    * Goes on from the part that was saved last, in a later epoch. What was counted here until now is given up. Differences
-   * that were open in that part are indeterminate, since nobody saw how they ended. Earlier releases saved no periods: all that
-   * they counted becomes one.
+   * that were open in that part are indeterminate, since nobody saw how they ended.
    */
-  resume(saved: EvidencePart, periods: readonly SavedPeriod[] = [wholeOf(saved)]): void {
-    const kept = periods.map((period) => ({ ...period, scopes: period.scopes.map(withoutEarlierMeasures) }));
-    this.#periods = new Periods(this.#epoch, kept);
+  resume(saved: EvidencePart, periods: readonly SavedPeriod[]): void {
+    this.#periods = new Periods(this.#epoch, periods);
     this.#epoch = Math.max(this.#epoch, saved.epoch + 1);
     this.#sinceMs = saved.sinceMs;
     this.#restarts = saved.restarts + 1;
     const { timeline, samples, marks, notes, sweeps, rules, redaction, differences, probes } =
       structuredClone(saved);
-    this.#differences = new LastingDifferences(differences ?? []);
-    this.#probes = probes ?? [];
+    this.#differences = new LastingDifferences(differences);
+    this.#probes = probes;
     this.#timeline = new CountsByTime(timeline);
     this.#samples = new Samples(samples);
     this.#marks = marks;
@@ -416,10 +413,6 @@ export class Evidence {
     cluster[outcome] += 1;
     trimClusters(cell);
   }
-}
-
-function wholeOf({ sinceMs, untilMs, cells, scopes }: EvidencePart): SavedPeriod {
-  return { fromMs: sinceMs, toMs: untilMs + 1, cells, scopes };
 }
 
 function addSample(times: ScopeEvidence['staleness'], { lowMs, highMs, many }: Omit<Delay, 'from'>): void {

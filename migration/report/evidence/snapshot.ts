@@ -8,6 +8,8 @@ import { zeroOf } from './counters.ts';
 //
 // Two names belong to the schema and mean less than elsewhere: `here` is the side of the gateways, as opposed to
 // Consul, and `zone` is the region of the gateway that counted.
+//
+// A counter with a default is missing in the stored evidence of some old release (../shadow/upgrade-evidence.ts).
 
 export const evidenceSchema = 'evidence/1';
 
@@ -48,8 +50,8 @@ export const differenceKinds = [
 export type DifferenceKind = (typeof differenceKinds)[number];
 
 /**
- * What a comparison finds. `access`: one side refuses, or leaves out, what the other shows to the same token. Gateways of earlier
- * releases take no evidence of a kind that they do not know: it is counted as `status`, and beside that by itself.
+ * What a comparison finds. `access`: one side refuses, or leaves out, what the other shows to the same token. It is
+ * counted as `status`, and beside that by itself.
  */
 export type MismatchKind = DifferenceKind | 'access';
 
@@ -90,7 +92,6 @@ const guarantee = z.object({ checked: count, violations: count });
 /** Checked operations, and how many of them broke the guarantee. */
 export type Guarantee = z.infer<typeof guarantee>;
 
-/** Older gateways do not count it. */
 const laterGuarantee = guarantee.default(() => ({ checked: 0, violations: 0 }));
 const agreement = z.object({ asked: count, agreed: count, unknown: count });
 
@@ -127,7 +128,6 @@ export const cellCounts = z.object({
   counts,
   /** Differences by kind. Each counts once it is known whether it was transient or persistent. */
   kinds: z.record(z.enum(differenceKinds), byOutcome),
-  // Older gateways do not count it.
   /** Those of kind `status` that are of kind `access`. */
   access: byOutcome.default({ transient: 0, persistent: 0 }),
   /** Longest time that a difference was open, those that still are included. */
@@ -145,9 +145,9 @@ export const cellCounts = z.object({
   /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
   otherClusters: byOutcome.extend({ keys: count }),
   latency: z.object({ source: histogram, here: histogram }),
-  /** Of blocking queries. Only releases up to 0.8 count `later` and `earlier`. */
+  /** Of blocking queries. Only stored evidence of releases up to 0.8 has `later` and `earlier`. */
   wake: z.object({ later: histogram, earlier: histogram, indexSteps: count, missedWakes: count }),
-  /** Only releases up to 0.8 count it, and they require it. */
+  /** It is no longer counted. Release 0.9 requires the field. */
   ages: z.array(z.object({ ageMs: count, n: count, open: count })).length(ageTimesMs.length),
 });
 const cell = cellKey.extend(cellCounts.shape);
@@ -180,30 +180,29 @@ export const scopeCounts = z.object({
     /** Reads and writes that clients made here, sampled or not. */
     reads: count,
     writes: count,
-    /** Those of `reads` that could be drawn at random. Releases up to 0.8 sampled a fixed set of names. */
+    /** Those of `reads` that could be drawn at random. Stored evidence of releases up to 0.8 has none. */
     drawable: count.default(0),
     sampled: count,
     /** The smallest hashes of compared keys, from which `distinct.ts` estimates how many keys there were. */
     keys: z.array(count).max(1_000),
-    // Older gateways do not count these three.
     /** Sampled reads that were not compared because the gateway was busy. Neither in `sampled` nor `dropped`. */
     busy: count.default(0),
     /** Reads whose responses were too large to compare. They are not in `dropped`, because no setting helps. */
     tooLarge: count.default(0),
-    /** Requests that got an error of the gateway's own. Only releases up to 0.4 count them here. */
+    /** Requests that got an error of the gateway's own. Only stored evidence of releases up to 0.4 has them here. */
     failed: count.default(0),
   }),
   /** The gateway's copy in compared reads of keys, also in those that Consul has served. The gate judges it. */
   staleness: behind,
-  /** All sampled reads, as clients got them. Releases up to 0.8 do not count it. */
+  /** All sampled reads, as clients got them. */
   staleReads: behind.default(() => zeroOf(behind)),
-  /** How long changes took to reach this gateway, at least and at most. Releases up to 0.8 do not count it. */
+  /** How long changes took to reach this gateway, at least and at most. */
   arrivals: bounds.default(() => zeroOf(bounds)),
   /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
   versionsBehind: z.array(count).max(64),
   /** `arrivals` in bins, by who made the change: this gateway, another one of its region, or any other one. */
   visibility: z.object({ own: bins, zone: bins, all: bins }),
-  /** Only releases up to 0.8 count it, and they require it. */
+  /** It is no longer counted. Release 0.9 requires the field. */
   agreement: z.object({ zone: agreement, all: agreement }),
   sessions,
   linearizable: z.object({ yes: count, no: count, unknown: count, operations: count }),
@@ -402,15 +401,14 @@ export const partSchema = z.object({
   sweeps: z.array(sweep).max(1_000),
   /** Caveats that travel with the numbers, each once, in the order in which they came up. */
   notes: z.array(text).max(1_000),
-  // Gateways of earlier releases leave out the fields below, and tell of all time whatever window they are asked for.
   /** The other gateways, and when each last told a change. */
   peers: z.exactOptional(z.array(z.object({ name: text, roundTripMs: count, changedMs: count })).max(10_000)),
   /** Of all rules together. */
   responses,
   /** Only if asked for: gates do not need them. */
   subjects: z.exactOptional(subjectEvidenceSchema),
-  differences: z.exactOptional(z.array(difference).max(1_000)),
-  probes: z.exactOptional(z.array(probe).max(1_000)),
+  differences: z.array(difference).max(1_000),
+  probes: z.array(probe).max(1_000),
   /** Known only for windows that end now, and since the gateway was started. */
   distinct: z.exactOptional(z.array(distinct).max(2_000)),
 });

@@ -41,13 +41,6 @@ export function sumScopes(scopes: readonly ScopeSum[]): ScopeSum {
   });
 }
 
-/** Releases up to 0.8 counted these in another way, and had neither of the two measures from which they now follow. */
-export function withoutEarlierMeasures<Scope extends ScopeSum>(scope: Scope): Scope {
-  if (scope.staleReads.low.count + scope.arrivals.low.count > 0) return scope;
-  const { versionsBehind, visibility } = sumScopes([]);
-  return { ...scope, versionsBehind, visibility };
-}
-
 /** How many differences of each kind stayed, or cleared; kinds without any are left out. */
 export function countsByKind(sum: CellSum, of: 'transient' | 'persistent'): Record<string, number> {
   const kinds = Object.entries(sum.kinds) as [DifferenceKind, CellSum['kinds'][DifferenceKind]][];

@@ -8,15 +8,13 @@ export const restartSchema = z.object({
   by: text,
 });
 
-/** How one gateway asks another for its evidence. Earlier releases send null, and get that of all time. */
-export const evidenceRequestSchema = z
-  .object({
-    window: z.object({
-      fromMs: count,
-      toMs: count.nullable(),
-      restarts: z.array(restartSchema).max(1_000).readonly(),
-    }),
-    settleMs: count.max(60_000),
-    withSubjects: z.boolean().optional(),
-  })
-  .nullish();
+/** How one gateway asks another for its evidence. */
+export const evidenceRequestSchema = z.object({
+  window: z.object({
+    fromMs: count,
+    toMs: count.nullable(),
+    restarts: z.array(restartSchema).max(1_000).readonly(),
+  }),
+  settleMs: count.max(60_000),
+  withSubjects: z.boolean().optional(),
+});

@@ -2,9 +2,10 @@ import { readFile } from 'node:fs/promises';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import type { Logger } from '../../../src/kernel/logger.ts';
 import type { SavedPeriod } from '../evidence/periods.ts';
-import { partSchema, periodsSchema, type EvidencePart } from '../evidence/snapshot.ts';
+import type { EvidencePart } from '../evidence/snapshot.ts';
 import { replaceFile } from '../files/replace-file.ts';
 import { type SavedSubjects, savedSubjectsSchema } from '../subjects/subject-model.ts';
+import { upgradeEvidence } from './upgrade-evidence.ts';
 import type { DatedSecret } from './fleet-secret.ts';
 
 /** Where a gateway keeps its evidence while it is not running. */
@@ -30,9 +31,9 @@ export function evidenceFile(path: string): EvidenceStore {
 
 /** What outlives a gateway: its evidence, and the secret under which keys are shown in it. */
 export interface SavedEvidence {
-  /** The sum over all time, which is all that earlier releases read and write. */
+  /** The sum over all time. */
   readonly part: EvidencePart;
-  readonly periods: readonly SavedPeriod[] | undefined;
+  readonly periods: readonly SavedPeriod[];
   readonly subjects?: SavedSubjects | undefined;
   readonly secret: DatedSecret | undefined;
 }
@@ -50,8 +51,7 @@ export async function loadEvidence(
     >;
     const isSecret = typeof secret === 'string' && /^[0-9a-f]{64}$/.test(secret);
     return {
-      part: partSchema.parse(part),
-      periods: periodsSchema.optional().parse(periods),
+      ...upgradeEvidence({ part, periods }),
       subjects: savedSubjectsSchema.optional().parse(subjects),
       secret: isSecret ? { secret, madeMs: typeof secretMadeMs === 'number' ? secretMadeMs : 0 } : undefined,
     };

@@ -33,7 +33,7 @@ export class FleetSecret {
     // Only gateways can call this, and they have the keys themselves. So the secret hides nothing from them.
     this.#shared = new SharedValue<DatedSecret>(gateway, {
       call: calls.evidenceSecret,
-      read: () => ({ ...this.#own, settled: true }),
+      read: () => this.#own,
       merge: ({ secret, madeMs }, repliedBy) => {
         this.#offer({ secret, madeMs });
         if (repliedBy !== undefined) this.#met.add(repliedBy.nodeId);

@@ -14,8 +14,8 @@ export type OutcomeClass = 'served' | 'absent' | 'empty' | 'refused' | 'failed' 
 const causes = ['hidden', 'deleted', 'vanished', 'never', 'absent'] as const;
 
 /**
- * What a response was beyond its outcome; see `details` in subject-model.ts. Release 0.6 takes every outcome that it does not know
- * for a failure, so these are counted apart, as `kind:outcome/detail`.
+ * What a response was beyond its outcome; see `details` in subject-model.ts. These are counted apart, as
+ * `kind:outcome/detail`.
  */
 const details = [
   ...causes,

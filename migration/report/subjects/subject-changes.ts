@@ -113,7 +113,7 @@ function casesOf(pair: Pair, windows: Windows): readonly Case[] {
       kind,
       outcome,
       now: shareOf(now, outcome),
-      // Release 0.7 counted a name that had vanished as absent.
+      // A report of release 0.7 counts a name that has vanished as absent.
       before: before && shareOf(before, outcome, outcome === 'vanished' ? 'absent' : ''),
       seen: subject.seen?.[`${kind}:${outcome}`],
       pair,
@@ -215,7 +215,7 @@ function isOrdinary(each: Case): boolean {
   // A service without a healthy instance. Its clients are judged by themselves.
   if (subject.type === 'service' && classOf(outcome) === 'empty') return before === undefined;
   if (outcome !== 'absent') return outcome === 'never';
-  // A light agent of release 0.7 filters by tag itself, so the gateway has no name for that miss. A typing error must not hide it.
+  // In a report of release 0.7, a miss of DNS that a filter by tag has caused has no name. A typing error must not hide it.
   const isSuch = (miss: string): boolean => isNothingFound(miss) && (kind !== 'dns' || miss !== 'never');
   const hadSuch = (client: Pair): boolean => hitsOf(client.before.get(kind), isSuch) > 0;
   const hasToken = clientsOf(each).some(

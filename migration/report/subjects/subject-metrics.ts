@@ -85,7 +85,7 @@ export function subjectChangesOf(a: Report, b: Report): SubjectChanges {
       ...(isAlike || (a.subjects.isDetailed ?? b.subjects.isDetailed) === undefined
         ? []
         : [
-            'Prefixes, and responses that are false, filtered, late or slow, are not compared, because release 0.6 does not count them.',
+            'Prefixes, and responses that are false, filtered, late or slow, are not compared, because release 0.6 did not count them.',
           ]),
     ],
   };

@@ -97,8 +97,8 @@ export function rowsOf<Row>(table: {
 }
 
 // Between gateways, and in `evidence.json`. A key of `counts` may have a third part there: the id of the token or service
-// whose end would explain the outcome. Only the gateway that makes the report can tell whether it has ended. Release 0.6
-// refuses a type that it does not know, so prefixes have fields of their own.
+// whose end would explain the outcome. Only the gateway that makes the report can tell whether it has ended. Prefixes have
+// fields of their own.
 
 const text = z.string().max(512);
 const named = { type: z.enum(subjectTypes), id: text, name: text };

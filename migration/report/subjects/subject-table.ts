@@ -11,7 +11,7 @@ interface Span {
   toMs: number;
   readonly rows: Map<KnownSubject, Counts>;
   readonly details: Map<KnownSubject, Counts>;
-  /** False: release 0.6 has counted a part of it. */
+  /** False: a part of it is data of release 0.6. */
   isDetailed: boolean;
   readonly dropped: Counts;
 }

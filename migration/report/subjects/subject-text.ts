@@ -295,7 +295,7 @@ export function unservedTexts(report: Report): readonly string[] {
 /** What the table of subjects lacks. */
 export function subjectGaps({ subjects, run }: Report): readonly string[] {
   if (subjects === undefined) return [];
-  const { dropped, uncounted, since, until } = subjects;
+  const { dropped, since, until } = subjects;
   const beyondMs = Math.max(
     Date.parse(run.startedAt) - Date.parse(since),
     Date.parse(until) - Date.parse(run.finishedAt),
@@ -305,9 +305,6 @@ export function subjectGaps({ subjects, run }: Report): readonly string[] {
       ([type, many]) =>
         `Not seen: the ${pluralOf(type)} of ${plural(many, 'response')}. There were too many ${pluralOf(type)}, and the least steady were dropped.`,
     ),
-    ...(uncounted.length === 0
-      ? []
-      : [`Not seen: who was served by ${uncounted.join(', ')}, which an earlier release does not count.`]),
     ...(beyondMs > Math.max(10_000, run.durationMs / 10)
       ? [
           `Tokens, hosts and services are counted from ${since} to ${until}, which is more than the window. A window that begins with -restart is exact.`,

@@ -77,7 +77,7 @@ export interface RemotePrefix {
   readonly to: string | undefined;
 }
 
-/** Only `migrate zones` gets `remote`, and not from release 0.8. */
+/** Only `migrate zones` gets `remote`. */
 export type UsageSummary = z.infer<typeof usageModel> & {
   readonly remote?: readonly RemotePrefix[] | undefined;
 };

@@ -24,7 +24,7 @@ export interface Batch {
   /** What the transaction writes to the progress key. */
   readonly id: string;
   readonly keys: readonly string[];
-  /** The digest of what is written to each key. Releases before 0.5 stored none. */
+  /** The digest of what is written to each key. Data of releases before 0.5 has none. */
   readonly digests?: readonly string[] | undefined;
 }
 
@@ -121,7 +121,7 @@ export class ReverseStore {
     return (this.#gateway.view.get(kind, `q/${key}`)?.value ?? null) !== null;
   }
 
-  /** Whether a contested key was also marked at Consul. Single owners before 0.5 marked none. */
+  /** Whether a contested key was also marked at Consul. In data of releases before 0.5, a single owner has marked none. */
   wasMarked(key: string): boolean {
     return this.#read<readonly unknown[]>(`q/${key}`)?.[3] === true;
   }

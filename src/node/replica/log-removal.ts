@@ -113,7 +113,7 @@ export class LogRemoval {
       (removals[0] ?? 0) < this.#done ? `the gateway at ${endpointText(from)}` : swim.self.facts.name;
     const text =
       `${older} has missed the removal of old logs, and could bring deleted keys back: ` +
-      'start it with the present release and, if it is still refused, with an empty data directory';
+      'start it with an empty data directory';
     if (body.kind === 'push-pull') {
       const refusal = { kind: 'refusal', seq: body.seq, cluster, reason: 'protocol', text } as const;
       const message = { family: 'swim', body: refusal } as const;
@@ -216,7 +216,7 @@ export class LogRemoval {
   }
 }
 
-/** The removals of a gateway that has agreed to none, as those of earlier releases never do. */
+/** The removals of a gateway that has agreed to none. */
 const none: readonly number[] = [0];
 
 function groupOrigins({ groups }: Replica): readonly OriginId[] {

@@ -89,7 +89,7 @@ export function attachedHealth(view: RowView, node: string): Row | undefined {
   return row?.value && isGatewayVersion(row) ? row : undefined;
 }
 
-/** The region where a light agent's host belongs. Undefined: it is no such node, or a gateway of release 0.7 has attached it. */
+/** The region where a light agent's host belongs. Undefined: it is no such node, or its row is from release 0.7. */
 export function homeRegion(view: RowView, node: string): string | undefined {
   const health = attachedHealth(view, node);
   return health && checkValue(health).home;

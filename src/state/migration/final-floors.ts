@@ -28,7 +28,7 @@ export function floorNow({ stamp }: WriteScope, zones: Zones, prefix: string): K
 /**
  * The rules in `final` to which the owner of this zone has to add a floor:
  *
- * - Release 0.7 has made the step. That step's stamp will not do, because servers that have joined since show higher indexes.
+ * - The stored rule is from release 0.7. That step's stamp will not do, because servers that have joined since show higher indexes.
  * - The zone was delegated before the step, so the floor around it leaves it out. It gets a rule of its own, but only once the
  *   migration is finished: a step back of the rule around it would miss its keys.
  */

@@ -23,12 +23,23 @@ const gate = {
   detail: '2 keys: "app/a", "secret/b"',
   keys: ['app/a', 'secret/b'],
 };
+const noLines = { access: [], needs: [], leftBehind: [] };
+const plan = {
+  ...noLines,
+  redacted: noLines,
+  settings: [],
+  prefixes: [],
+  remarks: [],
+  blind: [],
+  locks: { count: 0, some: [] },
+};
 const differences = { compared: 9, equal: 7, missing: 2, extra: 0, different: 0 };
 
 test.each([
   [
     'plan',
     {
+      ...plan,
       keys: 9,
       prefixes: [{ prefix: 'app/' }, { prefix: 'secret/' }],
       remarks: [{ what: 'held-lock', count: 2, some: ['app/a', 'secret/b'] }],
@@ -102,7 +113,7 @@ test.each<[Parameters<typeof shownTo>[1], object]>([
   ['step', { result: 'called-off', message: text, gates: [] }],
   ['gates', { rules: [{ ways: [], sweep: { failure: text } }] }],
   ['verify', { keys: [], catalog: { entries: [], failure: text } }],
-  ['plan', { prefixes: [], remarks: [], blind: [text] }],
+  ['plan', { ...plan, blind: [text] }],
   ['report', { coverage: { sweeps: [{ failure: text }] }, marks: [{ what: 'fork', detail: text }] }],
 ])(
   'a problem is hidden whatever its words, unless the token may read all that it can name: %s %j',
@@ -136,7 +147,7 @@ test.each([
   ['session', { leftBehind: ['1 session will lose the field Colour. Check who reads "secret"'] }],
 ])('the plan hides the names that need %s:read', (needed, lines) => {
   const all = ['key', 'node', 'service', 'acl', 'query', 'session'];
-  const answer = { status: 200, body: { prefixes: [], remarks: [], blind: [], ...lines } };
+  const answer = { status: 200, body: { ...plan, ...lines } };
   const sees = (resources: readonly string[]): boolean =>
     JSON.stringify(shownTo(operatorWith(readRules(...resources)), 'plan', answer)).includes('secret');
   expect([sees(all.filter((of) => of !== needed)), sees(all)]).toEqual([false, true]);
@@ -162,7 +173,6 @@ test.each([
   ['clients still ask', judgeConsulClients({ seen: [seen], watched: [], unseen: [] }, 0)],
   ['checked in full', judgeConsulClients({ seen: [], watched: [], unseen: ['secret: 500'] }, 0)],
   ['"consul reload"', judgeSwappedServers([differing as never])],
-  ['earlier release', { state: 'red', namesCatalog: true, detail: 'secret' }],
 ])('a gate hides its names, quoted or not, and still says %s', (advice, finding) => {
   const answer = { status: 200, body: { gates: [{ name: 'a', question: 'Why?', ...finding }] } };
   const shown = (caller: Caller): string => JSON.stringify(shownTo(caller, 'step', answer));

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { Ajv2020 } from 'ajv/dist/2020.js';
+import { upgradeReport } from '../../../migration/report/upgrade-report.ts';
 import { snapshotOf, evidenceSchema } from '../../../migration/report/evidence/snapshot.ts';
 import { buildReport } from '../../../migration/report/build.ts';
 import { gatesState } from '../../../migration/report/gates.ts';
@@ -44,15 +45,14 @@ describe('a report built from evidence', () => {
       ],
     }));
     expect(buildReport(snapshotOf(parts, []), facts()).coverage.prefixes).toEqual(before.coverage.prefixes);
-    const savedWith = (prefix: string): typeof before => ({
-      ...before,
-      coverage: { ...before.coverage, prefixes: [...before.coverage.prefixes, prefix] },
-    });
+    const savedWith = (prefix: string): typeof before =>
+      upgradeReport({
+        ...before,
+        coverage: { ...before.coverage, prefixes: [...before.coverage.prefixes, prefix] },
+      });
     expect(obstaclesTo(before, savedWith(rehearsalPrefix))).toEqual([]);
-    const ofCatalog = (kv: boolean, prefixes: readonly string[]): typeof before => ({
-      ...before,
-      coverage: { ...before.coverage, catalog: true, kv, prefixes },
-    });
+    const ofCatalog = (kv: boolean, prefixes: readonly string[]): typeof before =>
+      upgradeReport({ ...before, coverage: { ...before.coverage, catalog: true, kv, prefixes } });
     expect(obstaclesTo(ofCatalog(false, []), ofCatalog(true, [rehearsalPrefix]))).toEqual([]);
     expect(obstaclesTo(ofCatalog(false, []), ofCatalog(true, []))).toHaveLength(1);
     expect(obstaclesTo(before, savedWith('other/'))).toMatchObject([{ what: 'what was compared' }]);

@@ -1,3 +1,4 @@
+import { upgradeEvidence } from '../../../migration/report/shadow/upgrade-evidence.ts';
 import { addHash } from '../../../migration/report/evidence/distinct.ts';
 import { addValue, emptyHistogram } from '../../../migration/report/evidence/histogram.ts';
 import type { Histogram } from '../../../migration/report/evidence/histogram.ts';
@@ -132,13 +133,15 @@ function partOf(process: Process, at: number, chance: () => number): EvidencePar
     endpoints.map((endpoint) => cellOf(process, prefix, row, endpoint, chance)),
   );
   const sinceMs = endMs - process.hours * 3_600_000;
-  return {
+  const part: EvidencePart = {
     gateway: {
       id: `id-${at}`,
       name: names(process)[at] ?? '',
       region: at === 2 ? 'eu-west' : 'eu-north',
     },
     peers: [],
+    differences: [],
+    probes: [],
     epoch: 1,
     seq: 1,
     sinceMs,
@@ -193,6 +196,8 @@ function partOf(process: Process, at: number, chance: () => number): EvidencePar
         : [],
     notes: [],
   };
+  // This derives the lasting differences from the samples.
+  return upgradeEvidence({ part }).part;
 }
 
 function cellOf(

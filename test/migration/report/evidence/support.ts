@@ -1,3 +1,4 @@
+import { upgradeEvidence } from '../../../../migration/report/shadow/upgrade-evidence.ts';
 import { Evidence } from '../../../../migration/report/evidence/evidence.ts';
 import type { CellKey, EvidencePart } from '../../../../migration/report/evidence/snapshot.ts';
 
@@ -21,7 +22,7 @@ export function evidenceOf(name: string, startedMs = 1, saved?: EvidencePart): E
     },
     startedMs,
   );
-  if (saved !== undefined) evidence.resume(saved);
+  if (saved !== undefined) evidence.resume(saved, upgradeEvidence({ part: saved }).periods);
   return evidence;
 }
 

@@ -1,0 +1,65 @@
+import { z } from 'zod';
+import { groupBy } from '../counts.ts';
+import type { SavedPeriod } from '../evidence/periods.ts';
+import {
+  partSchema,
+  periodsSchema,
+  type EvidencePart,
+  type EvidenceSample,
+  type LastingDifference,
+  type ScopeEvidence,
+} from '../evidence/snapshot.ts';
+import { sumScopes } from '../evidence/sums.ts';
+
+const savedForm = z.object({
+  part: partSchema.partial({ differences: true, probes: true }),
+  periods: periodsSchema.optional(),
+});
+
+/**
+ * Reads the `evidence.json` of any release into today's form. A counter that its release lacked has a default of zero in the
+ * schema. @throws if the file has no evidence
+ */
+export function upgradeEvidence(saved: unknown): {
+  readonly part: EvidencePart;
+  readonly periods: readonly SavedPeriod[];
+} {
+  const { part, periods } = savedForm.parse(saved);
+  const { sinceMs, untilMs, cells, scopes, samples, differences = [], probes = [] } = part;
+  // The first releases saved no periods, so all that they counted becomes one. Of lasting differences they kept only samples.
+  const all = periods ?? [{ fromMs: sinceMs, toMs: untilMs + 1, cells, scopes }];
+  return {
+    part: { ...part, probes, differences: differences.length > 0 ? differences : differencesIn(samples) },
+    periods: all.map((period) => ({ ...period, scopes: period.scopes.map(withoutOldMeasures) })),
+  };
+}
+
+function differencesIn(samples: readonly EvidenceSample[]): LastingDifference[] {
+  const lasting = samples.filter(({ outcome }) => outcome === 'persistent');
+  return groupBy(lasting, ({ of, kind, key }) => `${of} ${kind} ${key.hmac}`).map((same) => {
+    const { of, prefix, key, kind, isAccess, atMs, openMs } = same.reduce((a, b) =>
+      b.atMs > a.atMs ? b : a,
+    );
+    return {
+      of,
+      prefix,
+      key,
+      name: key.key ?? `${key.prefix}…${key.hmac.slice(0, 12)}`,
+      kind: isAccess === true ? 'access' : kind,
+      foundBy: 'read',
+      beganMs: Math.max(0, atMs - openMs),
+      seenMs: atMs,
+      state: 'unknown',
+      stateMs: atMs,
+      reads: same.length,
+      clients: [],
+    };
+  });
+}
+
+/** Releases up to 0.8 counted these two in another way, and had neither of the measures from which they now follow. */
+function withoutOldMeasures(scope: ScopeEvidence): ScopeEvidence {
+  if (scope.staleReads.low.count + scope.arrivals.low.count > 0) return scope;
+  const { versionsBehind, visibility } = sumScopes([]);
+  return { ...scope, versionsBehind, visibility };
+}
