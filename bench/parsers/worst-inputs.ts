@@ -26,9 +26,12 @@ function inChunksOfOneByte(request: string): string {
   return `${request} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n${'1\r\n \r\n'.repeat(3_000_000)}0\r\n\r\n${last}`;
 }
 
-/** A real report of 30 MB with a list of 1.2 million items, whose text is spread by spaces. */
-function reportWith(name: string, item: string): string {
-  return fullReport.replace(/\}$/, () => `,"${name}":[${`${item},`.padEnd(25).repeat(1_200_000)}${item}]}`);
+/** A real report of 30 MB with a long list, whose text is spread by spaces. */
+function reportWith(name: string, item: string, count: number): string {
+  return fullReport.replace(
+    /\}$/,
+    () => `,"${name}":[${`${item},`.padEnd(30e6 / count).repeat(count)}${item}]}`,
+  );
 }
 
 const raw = String.raw;
@@ -79,7 +82,7 @@ export const worstInputs: readonly Worst[] = [
   ['regular expression', 'repetitions', () => '(?:abc){0,1000}'],
   ['regular expression', 'many groups', () => '(.?)'.repeat(490)],
   ['query template', 'many lines', () => filled(512 * KiB, '', '${name.full}\n')],
-  ['query template', 'one long sum', () => filled(512 * KiB, '${1', '+1', '}')],
+  ['query template', 'one long sum', () => `\${1${'+1'.repeat(49_999)}}`],
   ['HCL', 'escapes', () => filled(4 * MiB, 'a = "', raw`\n`, '"')],
   ['HCL', 'a heredoc of empty lines', () => filled(4 * MiB, 'a = <<-EOF\n', ' \n', ' EOF\n')],
   [
@@ -129,6 +132,12 @@ export const worstInputs: readonly Worst[] = [
     'nothing but empty objects',
     () => filled(30e6, '{"schema":"readconsistency/1","samples":[', '{},', '{}]}'),
   ],
-  ['report', 'as many empty objects as are parsed', () => reportWith('samples', '{}')],
-  ['report', 'negative counts', () => reportWith('versionsBehind', '-1')],
+  ['report', 'as many empty objects as are parsed', () => reportWith('samples', '{}', 590_000)],
+  [
+    'report',
+    'objects with different fields',
+    () =>
+      fullReport.replace(/\}$/, () => `,"a":[${numbered(590_000, (n) => `{"a${n}":1}`.padEnd(50), ',')}]}`),
+  ],
+  ['report', 'negative counts', () => reportWith('versionsBehind', '-1', 3_000_000)],
 ];

@@ -11,6 +11,7 @@ import { addClientFlags } from '../../compat/client/client-flags.ts';
 import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
 import { printable } from '../../compat/text/table.ts';
+import { parseFileJson } from '../../migration/report/file-json.ts';
 
 // The commands that compare both sides and mend what differs, and the rehearsal of a cutover.
 
@@ -89,27 +90,34 @@ function readKeyNames(file: string): Result<readonly string[], string> {
     return err(errorText(error));
   }
   const names = new Set<string>();
-  const collect = (value: unknown): void => {
-    if (Array.isArray(value)) value.forEach(collect);
-    else if (typeof value === 'object' && value !== null) {
-      for (const [field, inner] of Object.entries(value)) {
-        if (field === 'key' && typeof inner === 'string') names.add(inner);
-        else if (field === 'keys' && Array.isArray(inner)) {
-          for (const each of inner) if (typeof each === 'string') names.add(each);
-        } else collect(inner);
-      }
-    }
-  };
-  try {
-    collect(JSON.parse(text));
-  } catch {
-    try {
-      for (const line of text.split('\n')) if (line.trim() !== '') collect(JSON.parse(line));
-    } catch {
-      return err(`${file} holds no JSON`);
-    }
+  const whole = parseFileJson(text);
+  for (const part of whole.ok ? [whole] : linesOf(text)) {
+    if (!part.ok)
+      return err(`${file} holds no JSON that can be read: ${whole.ok ? part.error : whole.error}`);
+    addKeyNames(part.value, names, 0);
   }
   return names.size === 0 ? err(`${file} names no keys`) : ok([...names]);
+}
+
+function* linesOf(text: string): Iterable<Result<unknown, string>> {
+  for (const [line] of text.matchAll(/[^\n]+/g)) if (line.trim() !== '') yield parseFileJson(line);
+}
+
+/** Those files name their keys within a few levels. */
+const depthMax = 100;
+
+function addKeyNames(value: unknown, names: Set<string>, depth: number): void {
+  if (typeof value !== 'object' || value === null || depth > depthMax) return;
+  if (Array.isArray(value)) {
+    for (const item of value) addKeyNames(item, names, depth + 1);
+    return;
+  }
+  for (const [field, inner] of Object.entries(value)) {
+    if (field === 'key' && typeof inner === 'string') names.add(inner);
+    else if (field === 'keys' && Array.isArray(inner)) {
+      for (const each of inner) if (typeof each === 'string') names.add(each);
+    } else addKeyNames(inner, names, depth + 1);
+  }
 }
 
 function registerRehearse(migrate: Command): void {

@@ -1,9 +1,8 @@
 import type { z } from 'zod';
-import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { reportModel, reportSchemaName, type Report } from './model.ts';
 import { thresholdsModel, thresholdsSchemaName, type Thresholds } from './thresholds.ts';
-import { hasMoreValues } from '../../compat/wire/json-size.ts';
+import { parseFileJson } from './file-json.ts';
 import { firstProblems, type Problem } from './first-problems.ts';
 import { upgradeReport } from './upgrade-report.ts';
 
@@ -11,19 +10,11 @@ import { upgradeReport } from './upgrade-report.ts';
 export const reportLengthMax = 256 * 1024 * 1024;
 
 /**
- * A real report has a value for every 13 bytes. A parsed value takes up to 60 bytes of memory, so a long text of `{},` would fill
- * the heap.
- */
-const bytesPerValueMin = 8;
-/** So many values are accepted however short they are. */
-const valuesAllowed = 500_000;
-
-/**
  * Parses a report of shadow reads or of `migrate compare`, of any release. Fields that a later minor version added are ignored. The error
  * is one line that says what is wrong.
  */
 export function parseReport(text: string): Result<Report, string> {
-  const json = parseJson(text);
+  const json = parseFileJson(text);
   if (!json.ok) return json;
   const schema = schemaOf(json.value);
   if (schema === undefined) return err('it is JSON, but no report: it has no `schema`');
@@ -42,25 +33,12 @@ export function parseReport(text: string): Result<Report, string> {
 }
 
 export function parseThresholds(text: string): Result<Thresholds, string> {
-  const json = parseJson(text);
+  const json = parseFileJson(text);
   if (!json.ok) return json;
   const schema = schemaOf(json.value);
   if (schema !== undefined && schema !== thresholdsSchemaName)
     return err(`it is of schema ${JSON.stringify(schema.slice(0, 60))}, not ${thresholdsSchemaName}`);
   return checked(thresholdsModel, json.value);
-}
-
-function parseJson(text: string): Result<unknown, string> {
-  if (text.trim() === '') return err('it is empty');
-  const valuesMax = Math.max(valuesAllowed, Math.floor(text.length / bytesPerValueMin));
-  if (hasMoreValues(new TextEncoder().encode(text), valuesMax))
-    return err(`it has more than ${valuesMax} values in ${text.length} characters, which no report has`);
-  try {
-    return ok(JSON.parse(text));
-  } catch (error) {
-    const cut = !'}]'.includes(text.trimEnd().slice(-1)) ? ' (cut short?)' : '';
-    return err(`it is not JSON${cut}: ${errorText(error)}`);
-  }
 }
 
 function schemaOf(value: unknown): string | undefined {

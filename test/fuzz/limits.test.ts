@@ -171,6 +171,11 @@ describe('a report', () => {
     expect(await errorOf('report', crafted)).toMatch(/^it has more than 500000 values in \d+ characters/);
   });
 
+  test('of many small objects is refused before it is parsed', async () => {
+    const crafted = `[${'{"a":1},'.padEnd(20).repeat(510_000)}{}]`;
+    expect(await errorOf('report', crafted)).toMatch(/^it has more than 500000 objects in \d+ characters/);
+  });
+
   test('is examined only up to its first problems', () => {
     let examined = 0;
     const sample = {
