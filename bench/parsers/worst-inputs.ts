@@ -57,7 +57,7 @@ export const worstInputs: readonly Worst[] = [
   [
     "hosts' requests",
     'empty objects',
-    () => `{"id":"a","state":{"services":[${'{},'.repeat(99_000)}{}]}}`.padEnd(4 * MiB),
+    () => `{"id":"a","changes":{"services":[${'{},'.repeat(99_000)}{}]}}`.padEnd(4 * MiB),
   ],
   ['JSON', 'one text', () => filled(16 * MiB, '"', 'a', '"')],
   ['JSON', 'a text that does not end', () => filled(16 * MiB, '"', 'a')],

@@ -3,7 +3,11 @@ import type { Grammar } from './inputs.ts';
 const raw = String.raw;
 
 export const httpHead: Grammar = {
-  start: ['‹method› ‹target› HTTP/1.1‹eol›Host: x‹eol›‹headers›‹eol›', 'GET / HTTP/1.0‹eol›‹eol›'],
+  start: [
+    '‹method› ‹target› HTTP/1.1‹eol›Host: x‹eol›‹headers›‹eol›',
+    'GET /v1/kv/‹path› HTTP/1.1\r\nHost: x\r\n‹headers›\r\n',
+    'GET / HTTP/1.0‹eol›‹eol›',
+  ],
   method: ['GET', 'PUT', 'DELETE', 'get'],
   target: ['/v1/kv/‹path›', '/v1/kv/‹path›?‹query›', 'http://x/‹path›', '*'],
   path: ['a', '‹path›/‹path›', '..', '.', '%2F', '%c3%a4', '%zz', '\u00e4', ''],
@@ -252,15 +256,13 @@ export const cloudArguments: Grammar = {
 };
 
 const hostState =
-  '{"node":{"id":"11111111-2222-4333-8444-555555555555","node":"h","address":"‹scalar›","taggedAddresses":null,"meta":null},"services":[‹services›],"checks":[]}'.replace(
-    '"‹scalar›"',
-    '‹field›',
-  );
+  '{"node":{"id":"11111111-2222-4333-8444-555555555555","node":"h","address":‹field›,"taggedAddresses":null,"meta":null},"services":[‹services›],"checks":[]}';
 
 export const hostRequest: Grammar = {
   ...json,
   start: [
-    `{"datacenter":"dc1","generation":1,"token":"","missedMs":0,"id":"a","state":${hostState}}`,
+    `{"datacenter":"dc1","generation":1,"token":"","missedMs":0,"home":"","id":"a","state":${hostState}}`,
+    `{"id":"a","changes":${hostState.slice(0, -1)},"removedServices":[‹field›],"removedChecks":[]}}`,
     '{"id":‹value›,"changes":‹value›}',
     '{"id":"a","responses":[‹items›]}',
   ],

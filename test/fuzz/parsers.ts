@@ -317,7 +317,7 @@ export const parsers = {
   "hosts' requests": {
     inputs: inputsOf(grammars.hostRequest),
     bytesMax: 4 * MiB,
-    run: ofBody((input) => andThen(decodeHeartbeat(input), () => decodeAttach(input))),
+    run: ofBody((input) => (input.includes('datacenter') ? decodeAttach(input) : decodeHeartbeat(input))),
     slowness: 2,
   },
   JSON: { inputs: inputsOf(grammars.json), bytesMax: 16 * MiB, run: ofBody(decodeJsonBody) },
