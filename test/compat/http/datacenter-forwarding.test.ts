@@ -15,7 +15,7 @@ beforeAll(async () => {
 afterAll(() => gateway.close());
 
 async function asked(method: string, url: string, body = ''): Promise<readonly [number, string]> {
-  const request = { method, url, headers: {}, body: Buffer.from(body).toString('base64') };
+  const request = { id: 'call', method, url, headers: {}, body: Buffer.from(body).toString('base64') };
   const raw = await new ForwardedRequests(gateway.server.serveForwarded).answer(
     Buffer.from(JSON.stringify(request)),
   );
