@@ -107,7 +107,7 @@ describe('a query template', () => {
   });
 });
 
-test.each([`{{ ${'('.repeat(20_000)} }}`, '{{ if 1 }}'.repeat(20_000)])(
+test.each([`{{ ${'('.repeat(8000)} }}`, '{{ if 1 }}'.repeat(800)])(
   'a deeply nested address template is refused: %#',
   async (template) => {
     expect((await errorOf('address template', template))?.slice(-50)).toMatch(
@@ -115,6 +115,12 @@ test.each([`{{ ${'('.repeat(20_000)} }}`, '{{ if 1 }}'.repeat(20_000)])(
     );
   },
 );
+
+test('a long address template is refused', async () => {
+  expect((await errorOf('address template', `{{ . ${'|'.repeat(60_000)} }}`))?.slice(-50)).toMatch(
+    /more than 8192 characters$/,
+  );
+});
 
 describe('ACL rules', () => {
   test('in JSON that is both deep and wide are refused', async () => {

@@ -40,8 +40,12 @@ export interface Template {
 /** Text outside of braces, or the words inside one pair. */
 type Piece = string | string[];
 
+/** The parser's time grows with the square of this. Real templates have a few hundred characters. */
+const lengthMax = 8192;
+
 /** @throws TemplateError */
 export function parseTemplate(text: string, isFunction: (name: string) => boolean): Template {
+  if (text.length > lengthMax) throw new TemplateError(`it has more than ${lengthMax} characters`);
   const parser = new Parser(split(text), isFunction);
   const { nodes, closer } = parser.list();
   if (closer !== undefined) throw new TemplateError(`unexpected {{${closer[0]}}}`);
