@@ -16,7 +16,6 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   chaos: {
     '': 'scripts/chaos.ts',
     migration: 'scripts/migration-chaos.ts',
-    'migration-day': 'scripts/migration-day.ts',
     'hasty-operator': 'bench/drills/hasty/run.ts',
     endurance: 'scripts/endurance.ts',
     regions: 'bench/drills/regions/run.ts',

@@ -2,7 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { Counter } from '../../../bench/drills/clients/counter.ts';
 import { Discovery } from '../../../bench/drills/clients/discovery.ts';
 import { Ledger } from '../../../bench/drills/clients/ledger.ts';
-import { holdLock, type HeldLock } from '../../../bench/drills/clients/locks.ts';
+import { holdLock } from '../../../bench/drills/clients/locks.ts';
 import { counted, Observations, type Place } from '../../../bench/drills/clients/observations.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
@@ -46,14 +46,13 @@ export class DayClients {
     this.#discovery = new Discovery(this.seen, [...hosts]);
   }
 
-  /** Returns the lock that the first host holds. */
-  async start(): Promise<HeldLock> {
+  async start(): Promise<void> {
     const { seen, balancer } = this;
     for (const counter of this.#counters) counter.addClient(balancer);
     this.#ledger.addWriter(balancer, 'eu');
     for (const place of [balancer, ...this.#hosts]) this.#discovery.addWatcher(place);
     await holdLock(seen, balancer, balancer);
-    return holdLock(seen, must(this.#hosts[0]), must(this.#hosts[1]));
+    await holdLock(seen, must(this.#hosts[0]), must(this.#hosts[1]));
   }
 
   /** Requests on this host may fail meanwhile: its agent is replaced. */

@@ -2,7 +2,6 @@ import { expect, test } from '@jest/globals';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { runCutovers } from './cutovers.ts';
 
-// The first rounds of cutovers.test.ts, which is too long for every change.
 describeRealConsul(
   '2 cutovers and 2 rollbacks under load, with locks held and a gateway killed in one of each,',
   () => {
