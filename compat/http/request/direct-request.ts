@@ -19,6 +19,12 @@ export class DirectRequest extends IncomingMessage {
   #chunks = 0;
   #isPausing = false;
 
+  // Express replaces the prototype of each request that it serves. As methods these two would vanish, and `#unread` would be lost.
+  /* oxlint-disable typescript/unbound-method -- they are called on this request */
+  override readonly push = this.#push;
+  override readonly _read = this.#read;
+  /* oxlint-enable typescript/unbound-method */
+
   /**
    * Sends all chunks to `take`, `null` at the end. Returns false when the stream holds data already; then the body
    * must be read from there.
@@ -29,7 +35,7 @@ export class DirectRequest extends IncomingMessage {
     return true;
   }
 
-  override push(chunk: Uint8Array | null, encoding?: BufferEncoding): boolean {
+  #push(chunk: Uint8Array | null, encoding?: BufferEncoding): boolean {
     if (chunk !== null && ++this.#chunks % chunksPerTurn === 0) this.#pauseSocket();
     if (this.#take !== undefined) {
       this.#take(chunk);
@@ -43,7 +49,7 @@ export class DirectRequest extends IncomingMessage {
     return this.#wantsMore;
   }
 
-  override _read(size: number): void {
+  #read(size: number): void {
     this.#isRead = this.#wantsMore = true;
     // oxlint-disable-next-line eslint/no-underscore-dangle -- the documented method of a stream; it resumes the socket
     if (!this.#isPausing) super._read(size);

@@ -1,8 +1,9 @@
 import { once } from 'node:events';
-import { createServer, type RequestListener } from 'node:http';
+import { createServer, ServerResponse, type RequestListener } from 'node:http';
 import { connect, type AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { afterEach, expect, test } from '@jest/globals';
+import express from 'express';
 import { DirectRequest } from '../../../compat/http/request/direct-request.ts';
 import { readBody } from '../../../compat/http/request/request-body.ts';
 import { beginning } from '../../../compat/proxy/bodies.ts';
@@ -71,6 +72,19 @@ test('a body that nobody reads yet waits in a few pieces, and can be read whole 
   });
   expect(Buffer.concat(pieces).toString()).toBe('0123456789'.repeat(20_000));
   expect(Buffer.concat(pieces.slice(0, 30)).length).toBeGreaterThan(10_000);
+});
+
+test('a body that began to arrive before Express takes its request is read whole', async () => {
+  const outcome = await served(200_000, async (req) => {
+    while (req.socket.bytesRead < 6 * req.readableHighWaterMark) await new Promise(setImmediate);
+    return new Promise((resolve) => {
+      const app = express().use((taken) => readBody(taken, 1e6, resolve));
+      void app(req, new ServerResponse(req));
+    });
+  });
+  const { body } = outcome as { body: Buffer };
+  expect(body).toHaveLength(200_000);
+  expect(String(body)).toBe('0123456789'.repeat(20_000));
 });
 
 test("the beginning of Consul's response in chunks of one byte is kept in a few pieces", async () => {
