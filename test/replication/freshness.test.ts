@@ -21,7 +21,10 @@ class Truth {
     this.#writes.set(machine, writes);
   }
 
-  /** No machine may claim to have had all of an origin at a time when it lacks something written before. */
+  /** How many claims were compared with at least one earlier write. */
+  claimsChecked = 0;
+
+  /** No machine may claim to have had all of an origin at a time when it lacks something written before. Returns the oldest claim. */
   checkAges(): number {
     let oldest = 0;
     for (const reader of this.#world.machines) {
@@ -34,6 +37,7 @@ class Truth {
         const byThen = this.#world.nowMs - ageMs;
         const written = (this.#writes.get(writer) ?? []).filter(({ atMs }) => atMs < byThen).length;
         const here = contiguousHead(reader.log.originLog(writer.log.origin)?.seen ?? []);
+        if (written > 0) this.claimsChecked += 1;
         if (here < written) {
           throw new Error(`${reader.index} claims ${ageMs} ms of ${writer.index}: ${here} of ${written}`);
         }
@@ -86,9 +90,10 @@ describe('freshness', () => {
         truth.write(machine, `key-${round}`);
         world.run(150 * world.random());
         if (round % 3 > 0) continue;
-        expect(truth.checkAges()).toBeGreaterThanOrEqual(0);
+        truth.checkAges();
         truth.checkStable();
       }
+      expect(truth.claimsChecked).toBeGreaterThan(500);
       for (const each of world.machines) {
         each.paused = false;
         if (!each.up) world.restart(each);

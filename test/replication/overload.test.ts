@@ -34,13 +34,14 @@ describe('under overload', () => {
     const source = world.at(0);
     world.partition((a, b) => a === source || b === source);
     world.run(1000);
-    for (let i = 0; i < 2000; i++) world.write(source, `key-${i}`, value(i));
-    world.heal();
+    for (let i = 0; i < 2000; i++) world.write(source, `key-${i}`, value(i, 1000));
+    // No peer can get the entries from another one.
+    world.partition((a, b) => a !== source && b !== source);
     let most = 0;
     world.onReceived = () => {
       most = Math.max(most, source.replication.status(world.now(source)).serving);
     };
     expect(world.runUntil(() => world.alike(), 10_000, 100)).toBeDefined();
-    expect(most).toBeLessThanOrEqual(3);
+    expect(most).toBe(3);
   });
 });
