@@ -12,6 +12,7 @@
 // M2. Parts reach Consul through consul/consul.ts, other gateways through calls/calls.ts, and their own gateway through ports/.
 
 import type { AccessControl } from '../compat/acl/access-control.ts';
+import type { CopyOfConsul } from '../compat/fleet/before-read.ts';
 import type { Interceptor } from '../compat/http/interceptor.ts';
 import type { MigrationPort } from '../compat/routes/grapevine/migration-port.ts';
 import { callerOf } from '../compat/acl/rights.ts';
@@ -20,7 +21,7 @@ import { Kind } from '../src/state/kinds.ts';
 import { topic } from '../src/state/topics.ts';
 import { sourceIndexOf } from '../src/state/migration/source-index.ts';
 import { migrationSource, phaseRules } from '../src/state/migration/rules.ts';
-import { authorityOf, readerOf } from '../src/state/migration/phases.ts';
+import { authorityOf } from '../src/state/migration/phases.ts';
 import { watchConsulOff } from './fleet/consul-off.ts';
 import { openCatalogReverseReplication } from './reverse/catalog/catalog-reverse-replication.ts';
 import { openKeyReverseReplication } from './reverse/keys/key-reverse-replication.ts';
@@ -64,6 +65,7 @@ import { openFleetVerdicts } from './acl/fleet-verdicts.ts';
 import { checkTakeOver } from './gates/take-over-check.ts';
 import { VerdictCheck } from './acl/verdict-check.ts';
 import { askSourceForDns } from './routing/dns-at-source.ts';
+import { serveCopyProofs } from './routing/copy-age.ts';
 import { WritePauses } from './routing/write-pauses.ts';
 import { openConsulClients } from './gates/consul-clients.ts';
 import { StepCoordinator, type StepCoordinatorParts } from './steps/step-coordinator.ts';
@@ -87,6 +89,7 @@ export interface Migrator {
   readonly port: MigrationPort;
   /** What Consul's ACLs allow the callers of this gateway. */
   readonly access: AccessControl;
+  readonly copy: CopyOfConsul;
   /** Reads a datacenter's catalog at Consul, for DNS; undefined where Consul is not asked for it. */
   catalogElsewhere(datacenter: string): ((path: string, clientIp?: string) => Promise<Reply>) | undefined;
   /** The other datacenters as Consul reaches them; undefined: nothing is migrated from a Consul. */
@@ -191,6 +194,7 @@ export function openMigrator(
       isBypassed: (prefix) => bypass.bypass(prefix).count > 0,
       applying: (records) => bypass.applying(records),
     });
+  if (replication !== undefined) serveCopyProofs(context, replication);
   // Also without Consul: the owner of a zone must keep its tombstones until it can replicate them.
   const reverse = openKeyReverseReplication(context, (rule) => untilApplied(gateway, rule));
   const exported =
@@ -302,11 +306,13 @@ export function openMigrator(
   return {
     access,
     interceptor: requests.interceptor,
+    copy: requests.interceptor.copy,
     port: isTrial(context) ? withoutSteps(port) : port,
     catalogElsewhere: (datacenter) => {
       const rule = phases.catalog;
       if (datacenter !== gateway.datacenter) return federated()?.catalogOf(datacenter, settings.acl.dnsToken);
-      if (reading === undefined || rule === undefined || readerOf(rule.phase) === 'here') return undefined;
+      if (reading === undefined || rule === undefined || authorityOf(rule.phase) === 'here') return undefined;
+      if (rule.phase === 'local-reads' && requests.interceptor.copy.servesStale([rule])) return undefined;
       return (path, clientIp) => askSourceForDns(reading, reading.proxy, path, clientIp);
     },
     datacentersElsewhere: federated,

@@ -34,6 +34,7 @@ export interface Migration {
   catalogElsewhere(datacenter: string): AskRemote | undefined;
   /** The other datacenters as Consul reaches them; undefined: Consul is not asked. */
   datacentersElsewhere(): DatacentersElsewhere | undefined;
+  readonly copyOfConsul: () => RunningMigration['copy'] | undefined;
   /** Whether the placeholders of hosts can end. */
   isConsulOff(): boolean;
   readonly obstacle: RunningMigration['obstacle'];
@@ -109,6 +110,7 @@ export function openMigration(parts: MigrationOptions): Migration {
     },
     catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),
+    copyOfConsul: () => running?.copy,
     isConsulOff: () => running?.isConsulOff() === true,
     obstacle: () => running?.obstacle(),
     claimName: async (host) => loading !== undefined && (await loading).claimName(host),

@@ -79,7 +79,7 @@ export type ConsulSettings = z.infer<typeof consulSettings>;
 export const bypassBatchMax = 500;
 export const windowRestartsMax = 200;
 
-/** How long a write in `local-reads` waits for a silent server of its group. */
+/** How long a write of the catalog in `local-reads` waits for a silent server of its group. */
 export const writtenMsMax = 1000;
 
 /** How long a cutover looks for the direct writes that its write pause has missed. */
@@ -282,11 +282,9 @@ export const calls = {
   }),
   /** Announces a write to the other servers of a group. */
   written: call({
-    topic: 'written',
+    topic: 'catalog-written',
     request: z.object({
-      /** `stamp`: Consul's index of the write. Null: the writer does not know it, or the path is a deleted tree. */
-      paths: z.array(z.object({ path: z.string(), isTree: z.boolean(), stamp: z.number().nullable() })),
-      /** The versions that the writer has of what was written. */
+      /** The versions that the writer has of what was written. Null: it has not stored the write yet. */
       rows: z
         .array(
           z.object({
@@ -297,16 +295,23 @@ export const calls = {
             stamp: z.number(),
           }),
         )
-        .default([]),
-      isCatalog: z.boolean().default(false),
-      /** Null: the writer has not stored the write yet. */
-      head: z.object({ origin: z.string(), seq: z.number() }).nullable(),
+        .nullable(),
     }),
     reply: nothing,
     limitMs: () => writtenMsMax,
   }),
   /** The reply proves that the called server's earlier `written` calls have arrived. */
-  contact: call({ topic: 'contact', request: z.null(), reply: nothing, limitMs: () => writtenMsMax }),
+  contact: call({ topic: 'catalog-contact', request: z.null(), reply: nothing, limitMs: () => writtenMsMax }),
+  /** What the copier has of Consul: see routing/copy-age.ts. A rule whose lag is unknown is left out. */
+  copyProof: call({
+    topic: 'copy-proof',
+    request: nothing,
+    reply: z.object({
+      rules: z.array(rule.extend({ lagMs: z.number().nonnegative(), hasGaps: z.boolean() })),
+      heads: z.array(logPosition),
+    }),
+    limitMs: () => 2000,
+  }),
   /** Consul's index for each index that the gateway has shown. 0: it does not show that index for the key. */
   consulIndexes: call({
     topic: 'consul-indexes',
@@ -479,18 +484,6 @@ export const calls = {
     z.object({ atMs: z.number(), all: z.array(restartSchema).max(windowRestartsMax) }),
   ),
   /** The gateway gathers evidence actively. `sweep`: it also compares every entry. */
-  /** A request about the probe key of the gateway `nodeId`, which is served as a client's is in `local-reads`. */
-  probeRequest: call({
-    topic: 'probe-request',
-    request: z.object({
-      nodeId: z.string().regex(/^[\w-]{1,64}$/),
-      method: z.enum(['GET', 'PUT', 'DELETE']),
-      value: z.string().max(256).optional(),
-      cas: z.int().nonnegative().optional(),
-    }),
-    reply: z.object({ status: z.int(), body: z.string().max(4096) }),
-    limitMs: () => 15_000,
-  }),
   probe: call({
     topic: 'probe',
     request: rule.extend({ sweep: z.boolean() }),

@@ -13,15 +13,13 @@
 // D3. A failure at the gateway never fails the client's write. The key becomes a repair.
 // D4. If Consul refuses an index that this replica has shown, the key is read there, so that the client's next attempt can succeed.
 //     After a rollback every index of the gateways is such a one. The write is never sent again with another index.
-// D5. Where clients read at this gateway, a response waits until the write, its repair or its intent is on disk. So no crash
-//     makes the gateway serve the value from before an acknowledged write.
 
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
-import { readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
+import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import { sourceIndexOf } from '../../src/state/migration/source-index.ts';
 import type { Zones } from '../../src/state/zones/zones.ts';
 import { OwnWrites } from './own-writes.ts';
@@ -39,17 +37,10 @@ import { SharedCommits } from './shared-commits.ts';
 import { TermCheckedTxns, type NotAcknowledged } from './term-checked-txns.ts';
 import { TxnBatches } from './txn-batches.ts';
 import { planWrite, type PlanContext, type WritePlan, type Written } from './write-plans.ts';
-import {
-  isTree,
-  keyTarget,
-  mayChangeBelow,
-  pathOf,
-  treesOf,
-  type WriteTarget,
-} from '../consul/rules/write-target.ts';
+import { isTree, mayChangeBelow, pathOf, treesOf, type WriteTarget } from '../consul/rules/write-target.ts';
 
-/** In `local-reads`, how long a client's response waits for the write to be stored at this gateway, milliseconds. */
-const storeMsMax = 250;
+/** How long a refusal waits for rule D4, milliseconds. */
+const refreshMsMax = 250;
 
 /** In `dual`, how long a write waits to share a commit with others, milliseconds. Guess. */
 const shareMsMax = 50;
@@ -75,7 +66,7 @@ export class DualWriter {
   readonly #batches: TxnBatches;
   readonly #leased: LeasedWrites;
   readonly #count: Readonly<
-    Record<'txn' | 'plain' | 'refused' | 'unknown' | 'crowded' | 'notStored' | 'late', (by?: number) => void>
+    Record<'txn' | 'plain' | 'refused' | 'unknown' | 'crowded' | 'notStored', (by?: number) => void>
   >;
   readonly #tookMs: (value: number) => void;
   readonly #underWay = new Set<Promise<unknown>>();
@@ -120,7 +111,6 @@ export class DualWriter {
       unknown: metrics.counter('dual.unknown'),
       crowded: metrics.counter('dual.crowded'),
       notStored: metrics.counter('dual.not_stored'),
-      late: metrics.counter('dual.stored_late'),
     };
     this.#tookMs = metrics.histogram('dual.time');
   }
@@ -148,18 +138,6 @@ export class DualWriter {
   /** Resolves when no write is under way, and what Consul took is stored here. */
   async settled(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
-  }
-
-  /** Whether a write of the key was acknowledged, and is not stored at this gateway yet. `below`: also counts longer keys. */
-  isUnstored(key: string, below: boolean): boolean {
-    // The write could not be stored, or its outcome at Consul is unknown.
-    if (this.#intents.repairs.has(keyTarget(key))) return true;
-    for (const target of this.#unstored.keys()) {
-      const path = pathOf(target);
-      if (isTree(target) ? key.startsWith(path) : key === path) return true;
-      if (below && path.startsWith(key)) return true;
-    }
-    return false;
   }
 
   /** Writes that clients were told of, that may have changed keys below a prefix, and that are not stored here yet. */
@@ -199,29 +177,12 @@ export class DualWriter {
     }
     // The next write of the key begins once this one is stored.
     const stored = this.#tracked(answered.stored.finally(release));
-    const isStored = readsHere(plan) && (await this.#storedInTime(stored));
-    if (!isStored) {
-      for (const target of targets) this.#unstored.set(target, stored);
-      void stored.finally(() => {
-        for (const target of targets) this.#unstored.delete(target);
-      });
-    }
-    // Rule D5.
-    if (readsHere(plan) && (!isStored || targets.some((target) => this.#intents.repairs.has(target))))
-      await this.#intents.untilDurable(targets);
+    for (const target of targets) this.#unstored.set(target, stored);
+    void stored.finally(() => {
+      for (const target of targets) this.#unstored.delete(target);
+    });
     this.#tookMs(this.#context.gateway.clock.monoMs() - plan.startedMs);
     return answered.reply;
-  }
-
-  /** False: `storeMsMax` has passed. The client gets its response in any case, because Consul has the write (rule D3). */
-  async #storedInTime(stored: Promise<void>): Promise<boolean> {
-    const isStored = await inTime(
-      this.#context.gateway.clock,
-      storeMsMax,
-      stored.then(() => true),
-    );
-    if (isStored === undefined) this.#count.late();
-    return isStored === true;
   }
 
   async #atSource(plan: WritePlan): Promise<Answered> {
@@ -264,9 +225,9 @@ export class DualWriter {
 
   /** Rule D4. A failure needs no repair, because the next refusal tries again. */
   async #refresh(plan: WritePlan, keys: readonly string[]): Promise<void> {
-    if (keys.length === 0 || !readsHere(plan)) return;
+    if (keys.length === 0 || !plan.rules.some(({ phase }) => phase === 'local-reads')) return;
     const refreshed = someAtOnce([...new Set(keys)], (key) => this.repairer.refresh(key));
-    await this.#storedInTime(this.#tracked(refreshed));
+    await inTime(this.#context.gateway.clock, refreshMsMax, this.#tracked(refreshed));
   }
 
   #notAcknowledged({ targets }: WritePlan, { kind, reply }: NotAcknowledged): Answered {
@@ -355,9 +316,4 @@ export class DualWriter {
       }),
     );
   }
-}
-
-/** Whether clients read these keys from this gateway. */
-function readsHere({ rules }: WritePlan): boolean {
-  return rules.some(({ phase }) => readerOf(phase) === 'here');
 }

@@ -123,8 +123,8 @@ export class IntentLog {
     this.#ageSoon();
   }
 
-  /** Resolves once the intents and repairs that these targets have now are on disk, or the disk has refused them. */
-  async untilDurable(targets: readonly WriteTarget[]): Promise<void> {
+  /** Stores the intents and repairs that these targets have now. */
+  async #writeIntents(targets: readonly WriteTarget[]): Promise<void> {
     const intent: StoredEntry = { cause: 'intent', sinceMs: this.#gateway.clock.fleetMs() };
     const open = targets.filter((target) => this.#intents.has(target) || this.#repairs.has(target));
     for (const target of open) if (this.#intents.has(target)) this.#intents.set(target, 'written');
@@ -144,7 +144,7 @@ export class IntentLog {
         this.#intents.set(target, 'aged');
         this.#ageSoon();
       }
-      return this.untilDurable(aged);
+      return this.#writeIntents(aged);
     });
   }
 

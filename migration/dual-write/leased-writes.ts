@@ -34,6 +34,8 @@ export class LeasedWrites {
   readonly #leases = new Map<string, { readonly term: number; readonly untilMs: number }>();
   /** By term and prefix: the reads that are under way. */
   readonly #renewals = new Map<string, Promise<Lease>>();
+  /** By prefix: see `#recentTerm`. */
+  readonly #termReads = new Map<string, { readonly term: Promise<number>; readonly untilMs: number }>();
 
   constructor(context: SourceWriteContext) {
     this.#context = context;
@@ -74,15 +76,26 @@ export class LeasedWrites {
    * sets no term key, and goes on where it cannot read one.
    */
   async missedStep(rules: readonly PhaseRule[]): Promise<Reply | undefined> {
-    const { gateway, consul, refuseMissedStep } = this.#context;
     for (const rule of rules) {
       if (this.#validUntilMs(rule) !== undefined) continue;
-      const untilMs = gateway.clock.monoMs() + leaseMs;
-      const term = termOf(await consul.readKey(gatewayKey.term(rule.prefix)));
-      if (term > rule.term) return refuseMissedStep(rule, term);
-      if (term === rule.term) this.#leases.set(rule.prefix, { term, untilMs });
+      const term = await this.#recentTerm(rule);
+      if (term <= rule.term) continue;
+      // The cutover that has raised the term may still be aborted.
+      this.#termReads.delete(rule.prefix);
+      return this.#context.refuseMissedStep(rule, term);
     }
     return undefined;
+  }
+
+  /** The term at Consul, from a request that began less than `leaseMs` ago. All reads of that time share the request. */
+  #recentTerm({ prefix }: PhaseRule): Promise<number> {
+    const { gateway, consul } = this.#context;
+    const nowMs = gateway.clock.monoMs();
+    const recent = this.#termReads.get(prefix);
+    if (recent !== undefined && nowMs < recent.untilMs) return recent.term;
+    const term = consul.readKey(gatewayKey.term(prefix)).then(termOf);
+    this.#termReads.set(prefix, { term, untilMs: nowMs + leaseMs });
+    return term;
   }
 
   /** Undefined: this gateway has no lease for the rule. */

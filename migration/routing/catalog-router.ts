@@ -20,10 +20,8 @@ import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import { inTime } from '../../src/kernel/clock.ts';
-import type { NewerAtConsul } from './newer-at-consul.ts';
-import type { DoubtedReads } from './doubted-reads.ts';
+import type { CatalogReads } from './catalog-reads.ts';
 import type { GroupPeers } from './group-peers.ts';
-import { wholeCatalog } from '../../compat/wire/read-scope.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 
 /** The endpoints that change the catalog; others that are no GET change nothing that is migrated. */
@@ -39,8 +37,7 @@ export interface CatalogRouterParts {
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly peers: GroupPeers;
-  readonly doubted: DoubtedReads;
-  readonly newerAtConsul: NewerAtConsul;
+  readonly reads: CatalogReads;
 }
 
 /** Routes requests about nodes, services and checks: one rule is about all of them. */
@@ -59,17 +56,11 @@ export class CatalogRouter {
     if (request.method === 'GET') {
       if (hasKnownRights(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
       if (catalog === undefined) return this.#parts.source.passUnruled(asked);
-      const isHere = (): boolean => this.#isHere(asked);
-      const { source, peers, newerAtConsul } = this.#parts;
-      if (!isHere()) return source.pass(asked, [catalog], isHere);
-      if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
-        return undefined;
-      return this.#parts.doubted.route({
-        asked,
-        rules: [catalog],
-        forward: () => source.passUnobserved(asked, [catalog]),
-        isCaughtUp: peers.catalogArrives(),
-      });
+      const { source, reads } = this.#parts;
+      const isHere = (): boolean => this.#isReadHere(asked);
+      if (!isHere()) return reads.noted(source.pass(asked, [catalog], isHere));
+      if (authorityOf(catalog.phase) === 'here') return undefined;
+      return reads.checked({ asked, rule: catalog, forward: () => source.passUnobserved(asked, [catalog]) });
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)
@@ -109,7 +100,14 @@ export class CatalogRouter {
     return { kind: 'deferred', reply: written() };
   }
 
-  /** Whether this gateway answers the request by its own route. */
+  #isReadHere(asked: RoutedRequest): boolean {
+    const { catalog } = this.#context.phases;
+    return (
+      this.#isHere(asked) && (catalog?.phase !== 'local-reads' || this.#parts.reads.serves(asked, catalog))
+    );
+  }
+
+  /** Whether the phase lets this gateway serve the request by its own route. */
   #isHere(asked: RoutedRequest): boolean {
     const { request } = asked;
     const { method, path } = request;
@@ -155,7 +153,7 @@ export class CatalogRouter {
         'a change of the catalog was not relayed: replication will copy it',
       ),
     );
-    await this.#parts.peers.announceCatalog((await inTime(gateway.clock, waitMs, relayed)) ?? undefined);
+    await this.#parts.peers.announce((await inTime(gateway.clock, waitMs, relayed)) ?? undefined);
   }
 
   /** Stores here what Consul holds of the entries that a request changed there. Undefined: it could not. */

@@ -31,8 +31,8 @@ export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Pr
 }
 
 /**
- * Returns Consul's response to a consistent read only if Consul still owned the keys when it responded. After a cutover it has
- * outdated values and locks.
+ * Returns Consul's response to a default or consistent read only if Consul still owned the keys when it responded. After a cutover
+ * it has outdated values and locks.
  */
 export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
   const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {

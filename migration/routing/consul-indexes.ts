@@ -10,12 +10,10 @@ import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { PartContext } from '../ports/parts.ts';
+import { consulIndexMax } from './routed-request.ts';
 
 /** A register, and the index that a client has read for it. */
 type Condition = RequestOf<typeof calls.consulIndexes>[number];
-
-/** A gateway's index is a time in microseconds, far above any index of Consul. */
-const consulIndexMax = 2n ** 50n;
 
 /**
  * Translates the conditions of a request that goes to Consul. A client that has read at a gateway sends that gateway's index, and

@@ -2,6 +2,7 @@ import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor
 import { decodeTxn } from '../../compat/routes/txn/decode.ts';
 import {
   failure,
+  withQuery,
   type ApiRequest,
   type DeferredReply,
   type Reply,
@@ -23,19 +24,17 @@ import { isGuarded } from '../dual-write/missed-step.ts';
 import {
   catalogTarget,
   unknownTarget,
-  isTree as isTreeTarget,
   keyTarget,
-  pathOf,
   treeTarget,
   type WriteTarget,
 } from '../consul/rules/write-target.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { hasKnownRights, type Routed, isConsistent } from './routed-request.ts';
+import { hasConsulIndex, hasKnownRights, isBlocking, isStale, type Routed } from './routed-request.ts';
 import { relayTxn } from './catalog-relay.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
 import { ConsulIndexes } from './consul-indexes.ts';
 import { isOfGatewayNode } from './gateway-node-requests.ts';
-import type { DoubtedReads } from './doubted-reads.ts';
+import type { CopyAge } from './copy-age.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from '../locks/lent-lock-delays.ts';
@@ -43,14 +42,17 @@ import { delayRefusal, wantedLocks } from '../locks/lock-refusal.ts';
 import { LocksAfterCutover } from '../locks/locks-after-cutover.ts';
 import { MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
-import { noSource, ownReplyOf, replyOf } from './replies.ts';
+import { noSource, ownReplyOf } from './replies.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import { isListing, keysRead } from '../../compat/routes/kv/kv.ts';
-import type { NewerAtConsul } from './newer-at-consul.ts';
-import { refusalOf } from '../../compat/acl/rights.ts';
+import { untilKeysChange } from './until-keys-change.ts';
+import { refusalOf, renewed } from '../../compat/acl/rights.ts';
+
+/** Replication may stop while a query waits for the copy, so Consul is asked after this time in any case. */
+const copyWaitMsMax = 5000;
 
 export interface KeyRouterParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -58,8 +60,7 @@ export interface KeyRouterParts {
   readonly dual: DualWriter | undefined;
   readonly sessions: Pick<SessionStrategy, 'adopt'> | undefined;
   readonly peers: GroupPeers;
-  readonly doubted: DoubtedReads;
-  readonly newerAtConsul: NewerAtConsul;
+  readonly copy: CopyAge;
   readonly source: SourcePass;
   readonly writes: WriteAdmission;
   readonly underWay: RequestsUnderWay;
@@ -80,9 +81,7 @@ export class KeyRouter {
     this.#indexes = new ConsulIndexes(context);
     this.#lockDelays = new LentLockDelays(context.gateway);
     this.#afterCutover = new LocksAfterCutover(context);
-    const isCopyInDoubt = (asked: RoutedRequest): boolean =>
-      parts.newerAtConsul(keysRead(asked.request), asked) !== 'no';
-    this.#merged = context.proxy && new MergedLists(context, context.proxy, isCopyInDoubt);
+    this.#merged = context.proxy && new MergedLists(context, context.proxy);
   }
 
   start(): void {
@@ -104,23 +103,55 @@ export class KeyRouter {
     const { request } = asked;
     const routing = this.#routingOfRead(request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
-    if (routing.reader === undefined) return this.#list(asked);
-    const { source } = this.#parts;
-    if (this.#isReadHere(asked, routing)) {
-      if (routing.authority === 'here' || this.#parts.newerAtConsul(keysRead(request), asked) === 'no')
-        return undefined;
-      const forward = (): ProxiedRequest | DeferredReply | Reply =>
-        routing.authority === undefined ? this.#list(asked) : source.passUnobserved(asked, routing.rules);
-      return this.#parts.doubted.route({ asked, rules: routing.rules, forward });
-    }
     if (routing.authority === undefined) return this.#list(asked);
+    if (this.#isReadHere(asked, routing)) return undefined;
+    const isMixingModes =
+      isBlocking(asked) && !hasConsulIndex(asked) && this.#parts.copy.isCurrent(routing.rules);
+    if (isMixingModes && routing.reader === 'here' && hasKnownRights(request))
+      return this.#afterCopyChanges(asked);
+    return this.#readAtConsul(asked, routing);
+  }
+
+  #readAtConsul(asked: RoutedRequest, { rules }: KeyRouting): ProxiedRequest | Reply {
+    const { request } = asked;
+    const { source } = this.#parts;
     const isHere = (): boolean => this.#isReadHere(asked, this.#routingOfRead(request));
-    const passed = source.pass(asked, routing.rules, isHere);
-    if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
+    const passed = source.pass(asked, rules, isHere);
+    if (passed.kind !== 'proxied' || isStale(asked)) return passed;
     return whileSourceDecides(passed, {
       ...this.#stepCheck([request.rest], () => this.rulesOfRead(request)),
       here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
     });
+  }
+
+  /**
+   * A blocking query that Consul must serve, with the index of a stale read. Consul does not know that index and would respond at
+   * once, so a client that alternates the two would ask in a loop. The query therefore first waits for a change of the copy.
+   */
+  #afterCopyChanges(asked: RoutedRequest): ProxiedRequest {
+    const { gateway } = this.#context;
+    const { request, options } = asked;
+    const waiting = new AbortController();
+    const keys = {
+      prefix: request.rest,
+      counts: isListing(request) ? () => true : undefined,
+      index: Number(options.index),
+    };
+    const stopTimer = gateway.clock.after(Math.min(options.waitMs, copyWaitMsMax), () => waiting.abort());
+    let cancel = (): void => waiting.abort();
+    const reply = untilKeysChange(gateway, keys, waiting.signal).then(async () => {
+      stopTimer();
+      const now = {
+        ...asked,
+        request: withQuery(await renewed(request), 'index', undefined),
+        options: { ...options, index: 0 },
+      };
+      const routed = this.read(now);
+      if (routed === undefined) return ownReplyOf(now, gateway);
+      if (routed.kind === 'proxied') ({ cancel } = routed);
+      return proxiedReplyOf(routed);
+    });
+    return { kind: 'proxied', reply, cancel: () => cancel() };
   }
 
   write(asked: RoutedRequest): Routed {
@@ -180,13 +211,10 @@ export class KeyRouter {
     const keys = ops.flatMap((op) => (op.kind === 'kv' ? [op.key] : []));
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
-      const newer = this.#parts.newerAtConsul(own.scopes ?? [], asked);
-      const pass = (): ProxiedRequest | Reply =>
+      if (this.#isReadHere(asked, { rules, authority, reader })) return undefined;
+      const passed =
         this.#translated(asked, own.command, (now) => source.pass(now, rules)) ?? source.pass(asked, rules);
-      if (reader === 'here' && !isConsistent(asked) && hasKnownRights(request) && newer !== 'yes')
-        return newer === 'no' ? undefined : this.#parts.doubted.route({ asked, rules, forward: pass });
-      const passed = pass();
-      if (passed.kind !== 'proxied' || !isConsistent(asked)) return passed;
+      if (passed.kind !== 'proxied' || isStale(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
       return whileSourceDecides(passed, {
         ...this.#stepCheck(keys, () => joinRoutings(routingsNow()).rules),
@@ -218,29 +246,6 @@ export class KeyRouter {
     });
   }
 
-  /** The other live servers of this server's groups, among which a load balancer may choose. */
-  otherServers(): readonly string[] {
-    return this.#parts.peers.names();
-  }
-
-  /** Serves a request about a probe's key as a client's is served in `local-reads`, also while that phase is still to come. */
-  async probe(asked: RoutedRequest): Promise<Reply> {
-    const { dual, source } = this.#parts;
-    const { gateway, phases } = this.#context;
-    const key = asked.request.rest;
-    const rule = phases.ofKey(key);
-    if (dual === undefined) return noSource(key);
-    if (rule === undefined || authorityOf(rule.phase) === 'here')
-      return failure(409, `Consul is not authoritative for ${key}`);
-    const own = serveLocally(asked);
-    if (own.kind === 'write')
-      return must(this.#writeDual(dual, asked, own.command, [{ ...rule, phase: 'local-reads' }]));
-    if (this.#parts.newerAtConsul(keysRead(asked.request), asked) === 'no')
-      return replyOf(await ownReplyOf(asked, gateway));
-    const passed = source.pass(asked);
-    return passed.kind === 'reply' ? passed : replyOf(await passed.reply);
-  }
-
   /** A write of keys that Consul owns. `own`: what this gateway's route makes of it. */
   #writeAtConsul(
     asked: RoutedRequest,
@@ -262,12 +267,9 @@ export class KeyRouter {
     command: Command,
     send: (asked: RoutedRequest) => RouteResult | ProxiedRequest,
   ): ProxiedRequest | undefined {
-    const reply = this.#indexes.translate(asked.request, command)?.then(async (request) => {
-      const sent = send({ ...asked, request });
-      if (sent.kind === 'proxied') return sent.reply;
-      if (sent.kind === 'deferred') return ownReply(await sent.reply);
-      return ownReply(sent.kind === 'reply' ? sent : failure(500, `unexpected result ${sent.kind}`));
-    });
+    const reply = this.#indexes
+      .translate(asked.request, command)
+      ?.then((request) => proxiedReplyOf(send({ ...asked, request })));
     return reply && { kind: 'proxied', reply, cancel: () => undefined };
   }
 
@@ -284,7 +286,7 @@ export class KeyRouter {
         (typeof body === 'string' || Buffer.isBuffer(body)) &&
         body.includes('index is stale');
       if (status === 200 || isStale) void relayTxn(this.#context, ops, status === 200);
-      if (status === 200) await this.#parts.peers.announceCatalog(undefined);
+      if (status === 200) await this.#parts.peers.announce(undefined);
       return pending;
     };
     if (written.kind === 'proxied') return { ...written, reply: announced(written.reply) };
@@ -343,15 +345,20 @@ export class KeyRouter {
     return { rules: [], authority: side, reader: side };
   }
 
-  /** Whether this gateway answers a read by its own route. */
-  #isReadHere(asked: RoutedRequest, { reader, authority }: KeyRouting): boolean {
-    if (reader !== 'here') return false;
-    if (authority === 'here') return true;
-    if (isConsistent(asked) || !hasKnownRights(asked.request)) return false;
-    return this.#parts.newerAtConsul(keysRead(asked.request), asked) !== 'yes';
+  /**
+   * Whether this gateway serves a read by its own route. Until the cutover it is like a follower of Consul, and serves only stale
+   * reads. A stale blocking query with Consul's index stays at Consul, since it would return at once here.
+   */
+  #isReadHere(asked: RoutedRequest, { rules, reader, authority }: KeyRouting): boolean {
+    if (authority !== 'source') return authority === 'here';
+    const { copy } = this.#parts;
+    if (reader !== 'here' || !isStale(asked) || !hasKnownRights(asked.request)) return false;
+    return (
+      copy.servesStale(rules, asked.options.maxStaleMs) && !(hasConsulIndex(asked) && copy.isConsulReachable)
+    );
   }
 
-  /** A list of which each side answers for some keys. */
+  /** A list of which each side owns some keys. */
   #list(asked: RoutedRequest): DeferredReply | Reply {
     const merged = this.#merged;
     if (merged === undefined) return noSource(`the list below ${JSON.stringify(asked.request.rest)}`);
@@ -362,7 +369,7 @@ export class KeyRouter {
     return { kind: 'deferred', reply, cancel: () => gone.abort() };
   }
 
-  /** After a cutover or rollback a list is read again. A consistent one counts only if Consul still owned its part. */
+  /** After a cutover or rollback a list is read again. Unless it is stale, it counts only if Consul still owned its part. */
   async #checkedList(merged: MergedLists, asked: RoutedRequest, signal: AbortSignal): Promise<Reply> {
     const { request, context, options } = asked;
     const denial = refusalOf(request.caller);
@@ -373,17 +380,14 @@ export class KeyRouter {
         .map(({ term }) => term)
         .join();
     const before = terms();
-    const isAllConsuls =
-      this.#routingOfRead(request).authority === 'source' &&
-      this.#parts.newerAtConsul(keysRead(request), asked) !== 'no';
-    const fresh = isAllConsuls ? undefined : await context.freshness.beforeRead(keysRead(request), options);
-    if (fresh?.kind === 'not-fresh') return failure(500, fresh.text);
+    const fresh = await context.freshness.beforeRead(keysRead(request), options);
+    if (fresh.kind === 'not-fresh') return failure(500, fresh.text);
     const end = this.#parts.underWay.begin(rules());
     const reply = await merged.list(asked, fresh, signal).finally(end);
     if (!showsState(reply)) return reply;
-    const refusal = isConsistent(asked)
-      ? await missedStepAfterPause(this.#stepCheck([request.rest], rules))
-      : undefined;
+    const refusal = isStale(asked)
+      ? undefined
+      : await missedStepAfterPause(this.#stepCheck([request.rest], rules));
     const instead = terms() === before ? refusal : this.#checkedList(merged, asked, signal);
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;
@@ -418,19 +422,12 @@ export class KeyRouter {
     command: Command,
     rules: readonly PhaseRule[],
   ): Promise<Reply> | undefined {
-    const written =
+    return (
       this.#indexes.translate(asked.request, command)?.then((request) => {
         const parsed = serveLocally({ ...asked, request });
         return must(dual.write(request, parsed.kind === 'write' ? parsed.command : command, rules));
-      }) ?? dual.write(asked.request, command, rules);
-    if (!rules.some(({ phase }) => readerOf(phase) === 'here')) return written;
-    return written?.then(async (reply) => {
-      const targets = reply.status === 200 ? targetsOf(command) : [];
-      const isStored = !targets.some((target) => dual.isUnstored(pathOf(target), isTreeTarget(target)));
-      // Also after `false`: the client reads the key next, and must find the version that made its condition fail.
-      if (targets.length > 0) await this.#parts.peers.announce(targets, isStored);
-      return reply;
-    });
+      }) ?? dual.write(asked.request, command, rules)
+    );
   }
 
   /** A write that this fleet decides. It may take a lock with a session that only Consul has yet. */
@@ -462,10 +459,10 @@ function needsOneSide(request: ApiRequest): boolean {
   return isListing(request) && ['limit', 'after', 'at', 'stream'].some((name) => request.query.has(name));
 }
 
-function targetsOf(command: Command): readonly WriteTarget[] {
-  if (command.kind === 'kv-put' || command.kind === 'kv-delete') return [keyTarget(command.key)];
-  if (command.kind === 'kv-delete-tree') return [treeTarget(command.prefix)];
-  return command.kind === 'txn' ? changesOf(command.ops).targets : [];
+async function proxiedReplyOf(result: RouteResult | ProxiedRequest): Promise<ProxiedReply> {
+  if (result.kind === 'proxied') return result.reply;
+  if (result.kind === 'deferred') return ownReply(await result.reply);
+  return ownReply(result.kind === 'reply' ? result : failure(500, `unexpected result ${result.kind}`));
 }
 
 function notYet(prefix: string): string {

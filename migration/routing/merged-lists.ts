@@ -3,20 +3,17 @@ import type { KeptBody } from '../../compat/http/response/body-store.ts';
 import { refusalOf, renewed } from '../../compat/acl/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
-import { Kind } from '../../src/state/kinds.ts';
 import { PhaseTable } from '../../src/state/migration/rules.ts';
-import { keysBelow, scanKeys } from '../../src/state/scan-rows.ts';
-import { keyOfTopic } from '../../src/state/topics.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { unreachable } from '../../compat/proxy/replies.ts';
 import type { SourceAnswer, SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { upstreamRequest, without, type UpstreamRequest } from '../../compat/proxy/upstream-request.ts';
-import { routingBelow, routingOfKey } from './key-routing.ts';
+import { routingOfKey } from './key-routing.ts';
 import { ListMerge } from './merge-list.ts';
 import { noRoom } from './replies.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { freshnessHeaders, type Fresh } from '../../compat/wire/freshness.ts';
-import { isConsistent } from './routed-request.ts';
+import { untilKeysChange } from './until-keys-change.ts';
 
 /** An index that clients were shown of a list, with the indexes of the two sides at that time. */
 interface ListIndex {
@@ -29,22 +26,20 @@ interface ListIndex {
 const rememberedMax = 10_000;
 
 /**
- * Lists over keys of which Consul answers for some, and this gateway for others. The two sides have no index in common,
+ * Lists over keys of which Consul owns some, and the gateways the others. The two sides have no index in common,
  * so each list gets indexes of its own.
  */
 export class MergedLists {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
-  readonly #isCopyInDoubt: (asked: RoutedRequest) => boolean;
   /** By list. */
   readonly #latest = new Map<string, ListIndex>();
   /** By list and shown index. */
   readonly #shown = new Map<string, ListIndex>();
 
-  constructor(context: PartContext, proxy: SourceProxy, isCopyInDoubt: (asked: RoutedRequest) => boolean) {
+  constructor(context: PartContext, proxy: SourceProxy) {
     this.#context = context;
     this.#proxy = proxy;
-    this.#isCopyInDoubt = isCopyInDoubt;
   }
 
   /** Waits as a blocking query does. Resolves to the request with the permissions that its token has by then. */
@@ -55,8 +50,8 @@ export class MergedLists {
     return { ...asked, request: await renewed(asked.request) };
   }
 
-  /** `fresh`: of this gateway's part. Undefined: Consul serves all keys that it owns. */
-  async list(asked: RoutedRequest, fresh: Fresh | undefined, signal: AbortSignal): Promise<Reply> {
+  /** `fresh`: of this gateway's part. */
+  async list(asked: RoutedRequest, fresh: Fresh, signal: AbortSignal): Promise<Reply> {
     const { request } = asked;
     // Consul's list is buffered before it is merged, because Consul cuts off a response that is read slowly.
     const source = await this.#proxy.passAndRead<KeptBody & { readonly refusal?: Reply }>(
@@ -75,7 +70,7 @@ export class MergedLists {
 
   async #merge(
     asked: RoutedRequest,
-    fresh: Fresh | undefined,
+    fresh: Fresh,
     source: SourceAnswer & KeptBody,
     signal: AbortSignal,
   ): Promise<Reply> {
@@ -84,7 +79,7 @@ export class MergedLists {
     const { status, body, stored } = source;
     const sourceIndex = Number(source.header('x-consul-index') ?? 0);
     if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame(source);
-    const merged = new ListMerge(request, this.#keysHere(asked, fresh === undefined));
+    const merged = new ListMerge(request, this.#keysHere());
     const there = status === 200 ? (stored?.chunks() ?? [body]) : [Buffer.from('[]')];
     const kept = await keepBody(merged.body(there, view, signal));
     if (!kept.ok) return noRoom(kept.error);
@@ -97,11 +92,8 @@ export class MergedLists {
     const headers = {
       'X-Consul-Index': String(index),
       ...freshnessHeaders({
-        knownLeader: fresh?.knownLeader !== false && source.header('x-consul-knownleader') !== 'false',
-        lastContactMs: Math.max(
-          fresh?.lastContactMs ?? 0,
-          Number(source.header('x-consul-lastcontact')) || 0,
-        ),
+        knownLeader: fresh.knownLeader && source.header('x-consul-knownleader') !== 'false',
+        lastContactMs: Math.max(fresh.lastContactMs, Number(source.header('x-consul-lastcontact')) || 0),
       }),
       ...(hides && request.caller.accessorId !== '' ? { 'X-Consul-Results-Filtered-By-ACLs': 'true' } : {}),
     };
@@ -118,60 +110,32 @@ export class MergedLists {
     const stop = (): void => done.abort();
     signal.addEventListener('abort', stop, { once: true });
     const prefix = request.rest;
-    let unsubscribe = (): void => undefined;
-    const { gateway } = this.#context;
-    const isHere = this.#keysHere(asked);
-    const here = new Promise<void>((resolve, reject) => {
-      const look = async (): Promise<void> => {
-        for await (const page of scheduler.paced(scanKeys(gateway.view, keysBelow(prefix)))) {
-          if (done.signal.aborted) return;
-          if (page.some(({ key, modifyIndex }) => modifyIndex > known.here && isHere(key))) return resolve();
-        }
-      };
-      const offCommit = gateway.onCommit((touched) => {
-        for (const each of touched) {
-          const key = keyOfTopic(each);
-          if (key === undefined || !key.startsWith(prefix) || !isHere(key)) continue;
-          if ((gateway.view.get(Kind.kv, key)?.modifyIndex ?? 0) > known.here) return resolve();
-        }
-      });
-      // Another side may answer for some of the keys.
-      const offPhases = this.#context.phases.onChange(() => resolve());
-      const offLocks = asked.context.freshness.whileWaiting(
-        [{ kind: 'prefix', prefix }],
-        asked.options,
-        resolve,
-      );
-      unsubscribe = () => {
-        offLocks?.();
-        offCommit();
-        offPhases();
-      };
-      look().catch(reject);
-    });
+    const { gateway, phases } = this.#context;
+    const here = untilKeysChange(
+      gateway,
+      { prefix, counts: this.#keysHere(), index: known.here },
+      done.signal,
+    );
+    // Another side may own some of the keys after a step.
+    const offPhases = phases.onChange(stop);
+    const offLocks = asked.context.freshness.whileWaiting([{ kind: 'prefix', prefix }], asked.options, stop);
     // A failure is ignored, because the read that follows reports it.
     const source = this.#proxy.pass(sourceRequest(request, known.source), done.signal);
     try {
       await Promise.race([here, source]);
     } finally {
-      unsubscribe();
+      offLocks?.();
+      offPhases();
       signal.removeEventListener('abort', stop);
       done.abort();
     }
   }
 
-  /**
-   * Tells for each key of a list whether this gateway serves it. Keys in `local-reads` come from Consul in a consistent list, and
-   * if Consul may have a newer state of them. That is the only reason to merge a list whose keys are all read here.
-   */
-  #keysHere(asked: RoutedRequest, isUnchecked = false): (key: string) => boolean {
-    const { phases } = this.#context;
-    const isInDoubt =
-      routingBelow(phases, asked.request.rest).reader === 'here' || this.#isCopyInDoubt(asked);
-    const side = isConsistent(asked) || isInDoubt || isUnchecked ? 'authority' : 'reader';
+  /** Tells for each key of a list whether the gateways own it. */
+  #keysHere(): (key: string) => boolean {
     // A step that is made while a list is merged must not show a key twice, or not at all.
-    const table = new PhaseTable(phases.rules);
-    return (key) => routingOfKey(table, key)[side] === 'here';
+    const table = new PhaseTable(this.#context.phases.rules);
+    return (key) => routingOfKey(table, key).authority === 'here';
   }
 
   /** The index to show of a list: it grows whenever the index of one of the sides does. */
@@ -188,7 +152,7 @@ export class MergedLists {
 
 function nameOf(asked: RoutedRequest): string {
   const { query, rest: prefix } = asked.request;
-  return `${query.has('keys') ? 'keys' : 'tree'} ${isConsistent(asked)} ${hash('sha256', prefix)}`;
+  return `${query.has('keys') ? 'keys' : 'tree'} ${hash('sha256', prefix)}`;
 }
 
 function asItCame({ status, body, stored, header }: SourceAnswer & KeptBody): Reply {

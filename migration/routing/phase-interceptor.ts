@@ -24,7 +24,6 @@ import {
   authorityOf,
   clientRules,
   isCompared,
-  readerOf,
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
@@ -39,7 +38,8 @@ import { CatalogRouter } from './catalog-router.ts';
 import { DatacenterRouter } from './datacenter-router.ts';
 import { completeBackup } from './complete-backup.ts';
 import { consulLocks } from './consul-locks.ts';
-import { DoubtedReads } from './doubted-reads.ts';
+import { CatalogReads } from './catalog-reads.ts';
+import { CopyAge } from './copy-age.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
@@ -50,8 +50,6 @@ import { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import type { ReadOptions } from '../../compat/wire/read-options.ts';
 import { GroupPeers } from './group-peers.ts';
-import { LockedKeys } from '../locks/locked-keys.ts';
-import { newerAtConsul } from './newer-at-consul.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import { OtherDatacenters } from '../fleet/other-datacenters.ts';
 import { GlobalAclWrites } from './global-acl-writes.ts';
@@ -77,13 +75,13 @@ const aclsInDoubt =
 /** Says of each request which side answers it, by the phases of the rules. */
 export class PhaseInterceptor implements Interceptor {
   readonly keys: KeyRouter;
+  readonly copy: CopyAge;
   readonly aclPause: AclPause;
   readonly unsupported = new UnsupportedCalls();
   readonly #renewals: ForwardedRenewals;
   readonly #context: PartContext;
   readonly #parts: PhaseInterceptorParts;
   readonly #peers: GroupPeers;
-  readonly #locked: LockedKeys;
   readonly #underWay = new RequestsUnderWay();
   readonly #source: SourcePass;
   readonly #catalog: CatalogRouter;
@@ -108,15 +106,16 @@ export class PhaseInterceptor implements Interceptor {
     this.aclPause = new AclPause(context.gateway, this.#globalAcls);
     this.#renewals = new ForwardedRenewals(context.gateway);
     const peers = (this.#peers = new GroupPeers(context));
-    this.#locked = new LockedKeys(context.gateway);
+    const copy = (this.copy = new CopyAge(context));
+    copy.onChange(() => source.checkWaits());
     const shared = {
       ...parts,
       source,
       writes,
       underWay,
       peers,
-      doubted: new DoubtedReads(context, underWay),
-      newerAtConsul: newerAtConsul(peers, this.#locked, parts.dual),
+      copy,
+      reads: new CatalogReads(context, copy, peers),
     };
     this.keys = new KeyRouter(context, shared);
     this.#catalog = new CatalogRouter(context, shared);
@@ -129,7 +128,7 @@ export class PhaseInterceptor implements Interceptor {
     this.aclPause.start();
     this.#others.start();
     this.#peers.start();
-    this.#locked.start();
+    this.copy.start();
     this.keys.start();
     this.#stopSource = this.#source.start();
   }
@@ -138,7 +137,7 @@ export class PhaseInterceptor implements Interceptor {
     void this.aclPause.stop();
     this.#others.stop();
     this.#peers.stop();
-    this.#locked.stop();
+    this.copy.stop();
     this.keys.stop();
     this.#stopSource();
   }
@@ -181,7 +180,10 @@ export class PhaseInterceptor implements Interceptor {
 
   get forwardsCatalog(): boolean {
     const { catalog } = this.#context.phases;
-    return catalog === undefined ? this.#source.decidesAny : readerOf(catalog.phase) === 'source';
+    if (catalog === undefined) return this.#source.decidesAny;
+    return catalog.phase === 'local-reads'
+      ? !this.copy.isCurrent([catalog])
+      : authorityOf(catalog.phase) === 'source';
   }
 
   /** After a start, requests wait for the phases, as they wait for a leader at a Consul server that has restarted. */

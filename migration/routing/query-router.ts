@@ -5,7 +5,7 @@ import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-loca
 import { renderDefinition } from '../../compat/prepared-query/definition.ts';
 import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { Kind } from '../../src/state/kinds.ts';
-import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
+import { authorityOf, isDual } from '../../src/state/migration/phases.ts';
 import { canonicalSessionId } from '../../src/state/sessions/id.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { readSourceQueries } from '../consul/read/read-queries.ts';
@@ -16,7 +16,6 @@ import { hasKnownRights, isBlocking, type Routed, isConsistent } from './routed-
 import type { RequestsUnderWay } from './under-way.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import type { CatalogRouterParts } from './catalog-router.ts';
-import { wholeCatalog } from '../../compat/wire/read-scope.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 
 /** How long a client waits for the other side, which may be across a WAN, to have its change. Replication brings it anyway. */
@@ -42,7 +41,7 @@ export class QueryRouter {
   route(asked: RoutedRequest): Routed {
     const { request } = asked;
     const { catalog } = this.#context.phases;
-    const { pauses, source, writes, underWay, newerAtConsul } = this.#parts;
+    const { pauses, source, writes, underWay, reads } = this.#parts;
     if (catalog === undefined) return source.passUnruled(asked);
     if (request.method !== 'GET') {
       return writes.admit(asked, {
@@ -54,17 +53,11 @@ export class QueryRouter {
     }
     const isHere = (): boolean => this.#isReadHere(asked);
     if (isHere()) {
-      if (authorityOf(catalog.phase) === 'here' || newerAtConsul(wholeCatalog, asked) === 'no')
-        return undefined;
-      return this.#parts.doubted.route({
-        asked,
-        rules: [catalog],
-        forward: () => source.pass(asked),
-        isCaughtUp: this.#parts.peers.catalogArrives(),
-      });
+      if (authorityOf(catalog.phase) === 'here') return undefined;
+      return reads.checked({ asked, rule: catalog, forward: () => source.pass(asked) });
     }
     const isExecution = /\/(execute|explain)$/.test(request.path);
-    const passed = source.pass(asked, [], isExecution ? undefined : isHere);
+    const passed = reads.noted(source.pass(asked, [], isExecution ? undefined : isHere));
     if (passed.kind !== 'proxied' || isBlocking(asked)) return passed;
     return { ...passed, reply: passed.reply.finally(underWay.begin([catalog])) };
   }
@@ -77,8 +70,9 @@ export class QueryRouter {
       return false;
     if (authorityOf(phase) === 'here') return true;
     return (
-      readerOf(phase) === 'here' &&
+      phases.catalog?.phase === 'local-reads' &&
       !isConsistent(asked) &&
+      this.#parts.reads.serves(asked, phases.catalog) &&
       hasKnownRights(asked.request) &&
       !this.#isNearExternalNode(asked)
     );
@@ -154,9 +148,7 @@ export class QueryRouter {
         'a change of a prepared query was not relayed: replication will copy it',
       ),
     );
-    await this.#parts.peers.announceCatalog(
-      (await inTime(gateway.clock, otherSideMsMax, relayed)) ?? undefined,
-    );
+    await this.#parts.peers.announce((await inTime(gateway.clock, otherSideMsMax, relayed)) ?? undefined);
   }
 
   async #relay(id: string): Promise<readonly MirrorRecord[] | undefined> {

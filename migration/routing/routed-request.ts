@@ -9,6 +9,19 @@ export function isBlocking({ options }: RoutedRequest): boolean {
   return options.index > 0;
 }
 
+/** A gateway's index is a time in microseconds, far above any index of Consul. */
+export const consulIndexMax = 2 ** 50;
+
+/** Whether the request is a blocking query with an index that Consul has returned. */
+export function hasConsulIndex({ options }: RoutedRequest): boolean {
+  return options.index > 0 && options.index <= consulIndexMax;
+}
+
+/** Whether the read allows staleness: `?stale` or `?max_stale`. */
+export function isStale({ options }: RoutedRequest): boolean {
+  return options.consistency === 'stale';
+}
+
 export function isConsistent({ options }: RoutedRequest): boolean {
   return options.consistency === 'consistent';
 }

@@ -4,11 +4,10 @@ import { gunzip } from 'node:zlib';
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
-import { Kind } from '../../src/state/kinds.ts';
 import { ownNodeName } from '../consul/rules/gateway-nodes.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { compareAnswers } from '../report/shadow/answers/compare-answers.ts';
-import { normalizeAnswer, type NormalizeContext } from '../report/shadow/answers/normalize.ts';
+import { normalizeAnswer } from '../report/shadow/answers/normalize.ts';
 import { asQuestion, readKindOf } from '../report/shadow/answers/question.ts';
 import { headerOf } from '../../compat/proxy/replies.ts';
 
@@ -30,7 +29,7 @@ export async function ownIfSame(
   const question = kind && asQuestion(request, kind);
   if (question === undefined) return undefined;
   const gatewayNodes = { has: (name: string) => ownNodeName(name, gateway) !== undefined };
-  const normalized = async (reply: ProxiedReply, context: NormalizeContext) => {
+  const normalized = async (reply: ProxiedReply) => {
     const body = await plainBody(reply);
     if (body === undefined) return undefined;
     const answer = {
@@ -39,18 +38,13 @@ export async function ownIfSame(
       body,
       contentType: undefined,
     };
-    return scheduler.run('comparing a response', normalizeAnswer(question, answer, context));
+    return scheduler.run('comparing a response', normalizeAnswer(question, answer, { gatewayNodes }));
   };
-  // A key must also have the same version, or a `?cas=` with its index would fail.
-  const versionHere = (key: string, shownIndex: number): number => {
-    const row = gateway.view.get(Kind.kv, key);
-    return row?.modifyIndex === shownIndex ? row.stamp : 0;
-  };
-  const theirs = await normalized(ofConsul, { gatewayNodes });
+  const theirs = await normalized(ofConsul);
   if (theirs === undefined) return undefined;
   const own = await readOwn();
   if (own.body instanceof Readable) own.body.destroy();
-  const ours = await normalized(own, { gatewayNodes, versionHere });
+  const ours = await normalized(own);
   const found = ours && (await scheduler.run('comparing a response', compareAnswers(theirs, ours, theirs)));
   return found?.kind === 'matched' || found?.kind === 'ignored' ? own : undefined;
 }

@@ -1,7 +1,6 @@
 import { inTime, type Clock } from '../../src/kernel/clock.ts';
 
-interface Round<Item, Result> {
-  readonly items: Item[];
+interface Round<Result> {
   readonly result: Promise<Result>;
   hasBegun: boolean;
 }
@@ -13,33 +12,28 @@ const waitMsMax = 100;
  * Lets callers share a piece of work. A caller that finds no round of its name under way begins one at once, and those that come
  * meanwhile share the next. So every result is from work that began after its call, and more load means fewer rounds for each call.
  */
-export class SharedRounds<Item, Result> {
+export class SharedRounds<Result> {
   readonly #clock: Clock;
-  readonly #itemsMax: number;
-  readonly #latest = new Map<string, Round<Item, Result>>();
+  readonly #latest = new Map<string, Round<Result>>();
 
-  constructor(clock: Clock, itemsMax = Infinity) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#itemsMax = itemsMax;
   }
 
-  /** The `work` of a round's first caller is done, with the items of all. */
-  join(name: string, item: Item, work: (items: readonly Item[]) => Promise<Result>): Promise<Result> {
+  /** The `work` of a round's first caller is done. */
+  join(name: string, work: () => Promise<Result>): Promise<Result> {
     const before = this.#latest.get(name);
-    if (before?.hasBegun === false && before.items.length < this.#itemsMax) {
-      before.items.push(item);
-      return before.result;
-    }
+    if (before?.hasBegun === false) return before.result;
     const turn = before
       ? inTime(this.#clock, waitMsMax, Promise.allSettled([before.result]))
       : Promise.resolve();
     const result = turn
       .then(() => {
         round.hasBegun = true;
-        return work(round.items);
+        return work();
       })
       .finally(() => this.#latest.get(name) === round && this.#latest.delete(name));
-    const round: Round<Item, Result> = { items: [item], result, hasBegun: false };
+    const round: Round<Result> = { result, hasBegun: false };
     this.#latest.set(name, round);
     return result;
   }

@@ -31,10 +31,15 @@ export class SourcePass {
     const { phases } = this.#context;
     const look = (): void => {
       this.#decidesAny = clientRules(phases.rules).some(({ phase }) => authorityOf(phase) === 'source');
-      for (const wait of [...this.#waits]) wait();
+      this.checkWaits();
     };
     look();
     return phases.onChange(look);
+  }
+
+  /** Serves the queries that wait at Consul, and that this gateway serves by now. */
+  checkWaits(): void {
+    for (const wait of [...this.#waits]) wait();
   }
 
   /** Whether Consul decides anything that is migrated. */
@@ -64,7 +69,7 @@ export class SourcePass {
     return this.#pass(asked, rules, true, isHere);
   }
 
-  /** For `DoubtedReads`, where the client may not get this response. So the report does not count it yet. */
+  /** For `CatalogReads`, where the client may not get this response. So the report does not count it yet. */
   passUnobserved(asked: RoutedRequest, rules: readonly PhaseRule[]): ProxiedRequest | Reply {
     return this.#pass(asked, rules, false);
   }

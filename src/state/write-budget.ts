@@ -1,7 +1,7 @@
 import type { ReplicatedRecord } from '../crdt/log-entry.ts';
 import { Kind } from './kinds.ts';
 import { refused, type Refusal } from './refusal.ts';
-import { lockOfIntent } from './sessions/intents.ts';
+import { sessionIdLength } from './sessions/id.ts';
 import type { Row } from './store.ts';
 import { recordProblem } from './validate-record.ts';
 import {
@@ -63,5 +63,5 @@ export class WriteBudget {
 function chosenName(row: Row): string {
   // A lock-delay is named after a key that exists, and must start whenever its session ends.
   if (row.kind === Kind.groupLockDelay) return '';
-  return row.kind === Kind.groupLockIntent ? lockOfIntent(row).key : row.key;
+  return row.kind === Kind.groupLockIntent ? row.key.slice(sessionIdLength) : row.key;
 }

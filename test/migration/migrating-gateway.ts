@@ -2,7 +2,8 @@ import { routeTable } from '../../compat/routes/table.ts';
 import { ClientRequests, type ClientRequestsParts } from '../../migration/client-requests.ts';
 import { currentZones } from '../../migration/fleet/current-zones.ts';
 import type { GatewayMember, GatewayPort, SourceSettings } from '../../migration/ports/gateway-port.ts';
-import type { ObservedRead, PartContext } from '../../migration/ports/parts.ts';
+import type { ObservedRead, PartContext, ReplicationProgress } from '../../migration/ports/parts.ts';
+import { serveCopyProofs } from '../../migration/routing/copy-age.ts';
 import { SourceProxy } from '../../migration/consul/proxy/source-proxy.ts';
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { Store } from '../../src/state/store.ts';
@@ -85,6 +86,8 @@ export class MigratingGateway {
   readonly requests: ClientRequests;
   readonly observed: ObservedRead[] = [];
   readonly acknowledged: { readonly key: string; readonly index: number; readonly deleted: boolean }[] = [];
+  /** What the copier says of every rule. */
+  replication: Partial<ReplicationProgress> = { lagMs: 0 };
   /** A test may hold writes. */
   pauses: ClientRequestsParts['pauses'] = { pauseOf: () => undefined };
 
@@ -95,8 +98,13 @@ export class MigratingGateway {
     const forwardsCatalog = (): boolean => this.requests.interceptor.forwardsCatalog;
     this.http = new HttpFixture({
       routes: routeTable,
+      fleet: {
+ freshness: () => ({ knownLeader: true, lastContactMs: 0 }),
+ copyOfConsul: () => this.requests.interceptor.copy,
+ },
       dispatcher: {
         interceptor: {
+          isIdle: false,
           responses: () => undefined,
           get forwardsCatalog() {
             return forwardsCatalog();
@@ -121,6 +129,7 @@ export class MigratingGateway {
         acknowledged: (each) => void this.acknowledged.push(each),
       },
     };
+    serveCopyProofs(context, { progress: () => this.replication as ReplicationProgress });
     this.requests = new ClientRequests(context, {
       pauses: { pauseOf: (of, key) => this.pauses.pauseOf(of, key) },
       zones: currentZones(this.gateway),
@@ -132,6 +141,16 @@ export class MigratingGateway {
     this.requests.start();
     await this.http.open();
     return this;
+  }
+
+  /** Resolves once the gateway has asked the copier again. */
+  async proved(): Promise<void> {
+    // The round that is under way may have asked before the call.
+    for (let round = 0; round < 2; round++)
+      await new Promise<void>((resolve) => {
+        this.requests.interceptor.copy.onChange(resolve);
+        this.phases.set(...this.phases.rules);
+      });
   }
 
   async close(): Promise<void> {

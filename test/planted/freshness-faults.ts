@@ -19,7 +19,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
   {
     name: 'freshness: a list over two phases claims the age 0',
     file: 'migration/routing/merged-lists.ts',
-    change: ['fresh?.lastContactMs ?? 0,', '0,'],
+    change: ['fresh.lastContactMs,', '0,'],
     caughtBy: ['sim/own-writes', 'has the age of the copy'],
   },
   {
@@ -31,7 +31,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
   {
     name: 'freshness: the copy is trusted at once in local-reads',
     file: 'migration/routing/group-peers.ts',
-    change: ['isOutOfTouch || this.#unsettled.length > 0', 'isOutOfTouch'],
+    change: ['isOutOfTouch || this.#settledStep !== phases.catalog?.step', 'isOutOfTouch'],
     caughtBy: ['sim/roaming', 'no fault'],
   },
   {

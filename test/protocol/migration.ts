@@ -148,6 +148,8 @@ export class Migration {
     });
     requests.start();
     const { interceptor } = requests;
+    // No client of a scenario reads, so the questions for the age of the copy are left out.
+    interceptor.copy.stop();
     const replication = {
       compareNow: (_of: string, prefix: string) => compare(gateway, proxy, prefix),
     } as unknown as ReplicationControl;

@@ -29,14 +29,34 @@ async function send(
   return must(texts[0]);
 }
 
-/** How many reads of the key Consul gets from a server that serves these requests. */
+const nodeUrl = '/v1/catalog/node/own';
+
+function register(scene: Scene, at: SimGateway, value: string): Promise<string> {
+  const body = { Node: 'own', Address: '192.0.2.1', NodeMeta: { value } };
+  return send(scene, at, 'PUT', '/v1/catalog/register', JSON.stringify(body));
+}
+
+/** How many reads of the node Consul gets from a server that serves these requests. */
 async function forwarded(scene: Scene, at: SimGateway, ...queries: readonly string[]): Promise<number> {
   let count = 0;
   scene.fleet.migration.links.onRequest = (name, text) => {
-    if (name === at.name && text.includes(key)) count += 1;
+    if (name === at.name && text.includes('marked')) count += 1;
   };
-  for (const query of queries) expect(await send(scene, at, 'GET', url + query)).toContain(btoa('old'));
+  for (const query of queries)
+    expect(await send(scene, at, 'GET', `${nodeUrl}?marked${query}`)).toContain('"old"');
   return count;
+}
+
+function withCatalog(script: (scene: Scene) => Promise<void>): Promise<unknown> {
+  return play(
+    async (scene) => {
+      await register(scene, scene.owner, 'old');
+      await scene.pass(3000);
+      await script(scene);
+    },
+    3,
+    { gateways: 3, migratesCatalog: true },
+  );
 }
 
 function inGroup(script: (scene: Scene) => Promise<void>, gateways = 3): Promise<unknown> {
@@ -72,45 +92,45 @@ describe.each<[string, (scene: Scene) => unknown]>([
 });
 
 test.each([0, 100, 300, 600])(
-  'writes wait for a silent server only at first, and %d ms after its return it shows the last of them',
+  'registrations wait for a silent server only at first, and %d ms after its return it shows the last of them',
   async (afterMs) => {
-    await inGroup(async (scene) => {
+    await withCatalog(async (scene) => {
       const { fleet, owner, other, pass } = scene;
       const pair = new Set<unknown>([owner, other]);
       const heal = fleet.network.cut((a, b) => pair.has(a) && pair.has(b));
       loseEntries(fleet, other, 4000);
-      await send(scene, owner, 'PUT', url, 'first');
+      await register(scene, owner, 'first');
       let writes = 0;
       for (const endMs = fleet.nowMs + 1000; fleet.nowMs < endMs;)
-        expect(await send(scene, owner, 'PUT', url, `write ${++writes}`)).toContain('true');
+        expect(await register(scene, owner, `write ${++writes}`)).toContain('true');
       expect(writes).toBeGreaterThan(10);
       heal();
       await pass(afterMs);
-      expect(await send(scene, other, 'GET', url)).toContain(btoa(`write ${writes}`));
+      expect(await send(scene, other, 'GET', nodeUrl)).toContain(`"write ${writes}"`);
     });
   },
 );
 
-test("a server that does not count the writer among its group shows the client's own write", async () => {
-  await inGroup(async (scene) => {
+test("a server that does not count the writer among its group shows the client's own registration", async () => {
+  await withCatalog(async (scene) => {
     const { fleet, pass } = scene;
     const reader = must(fleet.group.leader);
     const writer = must(fleet.gateways.find((each) => each !== reader));
     const { groups } = reader.process.machine;
     const others = groups.fellowServers().filter(({ name }) => name !== writer.name);
     groups.fellowServers = () => others;
-    await send(scene, writer, 'PUT', url, 'old');
+    await register(scene, writer, 'old');
     await pass(2000);
     const receive = reader.receive.bind(reader);
     reader.receive = (...parcel) => fleet.queue.after(50, () => receive(...parcel));
     fleet.migration.links.proxy = (name) => (name === reader.name ? 200 : undefined);
-    await send(scene, writer, 'PUT', url, 'new');
-    expect(await send(scene, reader, 'GET', url)).toContain(btoa('new'));
+    await register(scene, writer, 'new');
+    expect(await send(scene, reader, 'GET', nodeUrl)).toContain('"new"');
   });
 });
 
-test('a server whose replies take 600 ms makes no read go to Consul', async () => {
-  await inGroup(async (scene) => {
+test('a server whose replies take 600 ms makes no read of the catalog go to Consul', async () => {
+  await withCatalog(async (scene) => {
     const { fleet, other, pass } = scene;
     const late = must(fleet.gateways.find((each) => each !== other && each !== fleet.group.leader));
     const receive = late.receive.bind(late);
@@ -124,50 +144,32 @@ test('a server whose replies take 600 ms makes no read go to Consul', async () =
 });
 
 describe('when another server dies', () => {
-  test('default reads are checked at Consul until that server counts as failed, but no stale read or blocking query', async () => {
-    await inGroup(async (scene) => {
+  test('default reads of the catalog are checked at Consul until that server counts as failed, but no stale read or blocking query', async () => {
+    await withCatalog(async (scene) => {
       const { fleet, other, pass } = scene;
       expect(await forwarded(scene, other, '')).toBe(0);
       must(fleet.gateways[1]).crash('killed');
       await pass(1500);
       expect(await forwarded(scene, other, '')).toBe(1);
-      expect(await forwarded(scene, other, '?stale', '?index=1')).toBe(0);
+      expect(await forwarded(scene, other, '&stale', '&index=1')).toBe(0);
       await pass(30_000);
       expect(await forwarded(scene, other, '')).toBe(0);
     });
   });
 
-  test.each([
-    [403, 'refused by Consul'],
-    [500, btoa('old')],
-  ])('a read to which Consul responds with %d gets "%s"', async (status, text) => {
-    await inGroup(async (scene) => {
-      const { fleet, other, pass } = scene;
-      must(fleet.gateways[1]).crash('killed');
-      await pass(1500);
-      const { source } = fleet.migration;
-      const serve = source.serve.bind(source);
-      const refusal = { status, body: Buffer.from('refused by Consul') };
-      source.serve = (method, path, body, reply) =>
-        serve(method, path, body, (answer) =>
-          reply(
-            `${path}${Buffer.from(body ?? []).toString()}`.includes(key) ? { ...answer, ...refusal } : answer,
-          ),
-        );
-      expect(await send(scene, other, 'GET', url)).toContain(text);
-      source.serve = serve;
-    });
-  });
-
   test.each(reads.slice(0, 3))(
-    'a read of %s is served from the copy if Consul is down too',
-    async (_, read) => {
+    'a read of %s is served if Consul is down too, but only if it allows staleness',
+    async (_, [method, path, body]) => {
       await inGroup(async (scene) => {
         const { fleet, other, pass } = scene;
-        for (const gateway of fleet.gateways) fleet.migration.links.cut(gateway, 10_000);
+        for (const gateway of fleet.gateways) fleet.migration.links.cut(gateway, 120_000);
         must(fleet.gateways[1]).crash('killed');
         await pass(1500);
-        expect(await send(scene, other, ...read)).toContain(btoa('old'));
+        const stale = `${path}${path.includes('?') ? '&' : '?'}stale`;
+        expect(await send(scene, other, method, stale, body)).toContain(btoa('old'));
+        await pass(5000);
+        expect(await send(scene, other, method, stale, body)).toContain(btoa('old'));
+        expect(await send(scene, other, method, path, body)).not.toContain(btoa('old'));
       });
     },
   );
@@ -181,7 +183,7 @@ test('a server that reaches neither Consul nor its group refuses a default read'
     const heal = fleet.network.cut((a, b) => (a === other || b === other) && seated.has(a) && seated.has(b));
     await send(scene, owner, 'PUT', url, 'new');
     await pass(1500);
-    expect(await send(scene, other, 'GET', url)).toContain('No cluster leader');
+    expect(await send(scene, other, 'GET', url)).toContain('Consul did not respond');
     heal();
   }, 4);
 });
@@ -191,7 +193,7 @@ test("a spare shows the client's own write, and its index is accepted at a serve
     const spare = must(scene.fleet.gateways[3]);
     expect(spare.process.machine.groups.spareOf()).toHaveLength(1);
     loseEntries(scene.fleet, spare, 2000);
-    const [read] = JSON.parse(await send(scene, spare, 'GET', url)) as [{ ModifyIndex: number }];
+    const [read] = JSON.parse(await send(scene, spare, 'GET', `${url}?stale`)) as [{ ModifyIndex: number }];
     expect(await send(scene, scene.owner, 'PUT', `${url}?cas=${read.ModifyIndex}`, 'new')).toContain('true');
     expect(await send(scene, spare, 'GET', url)).toContain(btoa('new'));
   }, 4);

@@ -26,7 +26,6 @@ const texts: MetricTexts = {
   'dual.unknown': counter('Writes that Consul may or may not have applied.'),
   'dual.crowded': counter('Writes refused because too many were under way.'),
   'dual.not_stored': counter('Writes that Consul did and this gateway could not store at once.'),
-  'dual.stored_late': counter('Writes that were stored at the gateway after their response.'),
   'dual.stale': counter('Writes that Consul refused because this gateway had missed a step.'),
   'dual.repaired': counter('Keys that were read at Consul again.'),
   'dual.repair_failures': counter('Attempts at that which failed.'),

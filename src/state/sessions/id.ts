@@ -1,3 +1,5 @@
+export const sessionIdLength = 36;
+
 /**
  * Why a text is no valid session id, in Consul's words; undefined when it is one. Consul accepts 36 characters that
  * are hexadecimal digits, in either case, and up to four dashes at any place.

@@ -23,6 +23,7 @@ beforeEach(async () => {
     ruleOf('kv', 'shadow/', 'shadow'),
   );
   migrating = await new MigratingGateway(source.address, phases).open();
+  await migrating.proved();
 });
 afterEach(async () => {
   await migrating.close();
@@ -73,12 +74,13 @@ test('endpoints of the agent and of the fleet are never passed on', () => {
   }
 });
 
-test('the source answers reads up to shadow, and decides writes up to local-reads', async () => {
+test('Consul serves default reads and owns writes up to local-reads, where the copy serves stale reads', async () => {
   for (const key of ['a', 'shadow/a', 'local/a', 'cut/a']) source.set(key, 'there');
   mirror('local/a', 'here', 5);
   expect((await ask('/v1/kv/cut/a', 'PUT', 'here')).text).toBe('true');
   const answers = await Promise.all(['a', 'shadow/a', 'local/a', 'cut/a'].map((key) => ask(`/v1/kv/${key}`)));
-  expect(answers.map(({ text }) => valueOf(text))).toEqual(['there', 'there', 'here', 'here']);
+  expect(answers.map(({ text }) => valueOf(text))).toEqual(['there', 'there', 'there', 'here']);
+  expect(valueOf((await ask('/v1/kv/local/a?stale')).text)).toBe('here');
   expect(valueOf((await ask('/v1/kv/local/a?consistent')).text)).toBe('there');
   expect(source.text('cut/a')).toBe('there');
 });
@@ -113,14 +115,14 @@ test('in local-reads a locked key, and a list that has it, are read at the sourc
   expect(valueOf((await ask('/v1/kv/local/?recurse')).text)).toBe('there');
 });
 
-test('a list over both sides has each key from the side that answers for it, in order', async () => {
+test('a list over both sides has each key from the side that owns it, in order', async () => {
   for (const key of ['a', 'cut/gone-here', 'local/x', 'z']) source.set(key, 'there');
   source.set('_gw/term/', '1');
   await ask('/v1/kv/cut/b', 'PUT', 'here');
   mirror('local/y', 'here', 5);
   const all = await ask('/v1/kv/?recurse');
-  expect(keysOf(all.text)).toEqual(['a', 'cut/b', 'local/y', 'z']);
-  expect(JSON.parse((await ask('/v1/kv/?keys')).text)).toEqual(['a', 'cut/b', 'local/y', 'z']);
+  expect(keysOf(all.text)).toEqual(['a', 'cut/b', 'local/x', 'z']);
+  expect(JSON.parse((await ask('/v1/kv/?keys')).text)).toEqual(['a', 'cut/b', 'local/x', 'z']);
   expect(JSON.parse((await ask('/v1/kv/?keys&separator=/')).text)).toEqual(['a', 'cut/', 'local/', 'z']);
 });
 
@@ -174,13 +176,13 @@ test('a transaction over keys of both sides is refused, and names a key of each'
   expect((await ask('/v1/kv/?recurse', 'DELETE')).status).toBe(409);
 });
 
-test('a query that waits at the source is answered here when its rule moves to local-reads', async () => {
+test('a query that waits at the source is answered here when its rule is cut over', async () => {
   source.set('shadow/a', 'there');
   mirror('shadow/a', 'here', 11);
   const first = await ask('/v1/kv/shadow/a');
   const waiting = ask(`/v1/kv/shadow/a?index=${first.index}&wait=60s`);
   while (source.seen.length < 2) await new Promise((resolve) => setTimeout(resolve, 2));
-  phases.set(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'shadow/', 'local-reads', { step: 2 }));
+  phases.set(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'shadow/', 'cutover', { step: 3 }));
   const moved = await waiting;
   expect(valueOf(moved.text)).toBe('here');
   expect(moved.index).toBeGreaterThan(first.index);
@@ -209,6 +211,7 @@ test('the source answers for the catalog up to shadow, and takes registrations u
     ['final', false, false],
   ] as const) {
     phases.set(ruleOf('catalog', '', phase));
+    await migrating.proved();
     const passed = await Promise.all([
       ...['/v1/catalog/nodes', '/v1/health/service/web', '/v1/coordinate/nodes'].map((path) =>
         isPassed(path),
@@ -259,14 +262,16 @@ test('reads in shadow and in local-reads are reported as evidence, with the side
   source.set('shadow/a', 'there');
   mirror('local/a', 'here', 5);
   await ask('/v1/kv/shadow/a');
+  await ask('/v1/kv/local/a?stale');
   await ask('/v1/kv/local/a');
   await ask('/v1/kv/other');
-  while (migrating.observed.length < 2) await new Promise((resolve) => setTimeout(resolve, 2));
+  while (migrating.observed.length < 3) await new Promise((resolve) => setTimeout(resolve, 2));
   expect(
     migrating.observed.map(({ answeredBy, request, status }) => [answeredBy, request.rest, status]),
   ).toEqual([
     ['source', 'shadow/a', 200],
     ['here', 'local/a', 200],
+    ['source', 'local/a', 404],
   ]);
 });
 

@@ -47,8 +47,8 @@ export class MigrationProcess {
     this.#options = options;
     const { gateway } = options.life;
     this.#process = gateway.process;
-    this.#context = contextOf(options.life);
     let migration: RunningMigration | undefined;
+    this.#context = contextOf(options.life, () => migration?.copy);
     this.#enter(() => {
       migration = makeMigration(
         {

@@ -1,6 +1,6 @@
 import { ClientCounts } from '../../../compat/incident/clients/client-counts.ts';
 import { noAccessControl } from '../../../compat/acl/access-control.ts';
-import { freshnessCheck } from '../../../compat/fleet/before-read.ts';
+import { freshnessCheck, type FreshnessPort } from '../../../compat/fleet/before-read.ts';
 import { writerView } from '../../../compat/fleet/fleet-views.ts';
 import type { DispatcherOptions } from '../../../compat/http/dispatcher-options.ts';
 import { Dispatcher } from '../../../compat/http/dispatcher.ts';
@@ -54,7 +54,7 @@ export function simHttp(
 }
 
 /** What the routes of replicated data use. Of an agent, a simulated gateway has only what tells the regions of nodes. */
-export function contextOf({ gateway, rng }: Life): RouteContext {
+export function contextOf({ gateway, rng }: Life, copyOfConsul: FreshnessPort['copyOfConsul'] = () => undefined): RouteContext {
   const { port, machine } = gateway.process;
   const fleet = {
     members: () => machine.swim.members(),
@@ -75,7 +75,13 @@ export function contextOf({ gateway, rng }: Life): RouteContext {
       serverPort: 8300,
     },
     limits: { kvValueBytesMax: 524_288, txnBytesMax: 524_288, txnOpsMax: 64, sessionTtlMsMin: 10_000 },
-    freshness: freshnessCheck(port),
+    freshness: freshnessCheck({
+      freshness: (scope) => port.freshness(scope),
+      confirm: (scope) => port.confirm(scope),
+      catchUp: (scopes) => port.catchUp(scopes),
+      locks: port.locks,
+      copyOfConsul,
+    }),
     fleetMs: port.clock.fleetMs,
     monoMs: port.clock.monoMs,
     newId: () => `${rng.hex(8)}-${rng.hex(4)}-4${rng.hex(3)}-8${rng.hex(3)}-${rng.hex(12)}`,
