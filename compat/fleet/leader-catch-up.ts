@@ -1,11 +1,19 @@
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
+import type { ConfirmScope } from '../../src/node/machine-port.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import type { Unconfirmed } from './fleet-port.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 
-/** The questions to one group's leader. One is under way at a time, and reads that come meanwhile share the next one. */
+interface Question {
+  readonly ownerId: string;
+  /** For the text of a refusal. */
+  readonly zone: string;
+  readonly scope: ConfirmScope;
+}
+
+/** The questions to one owner. One is under way at a time, and reads that come meanwhile share the next one. */
 interface Questions {
   present: Promise<boolean> | undefined;
   next: Promise<boolean> | undefined;
@@ -13,27 +21,21 @@ interface Questions {
   giveUp?: () => void;
 }
 
-/** True: leaders have vouched for all of a read. False: it is served from this server's copy, which may be old. Else it is refused. */
+/** True: owners have vouched for all of a read. False: for the part that this region owns. Else the read is refused. */
 export type CatchUpResult = boolean | Unconfirmed;
 
 export const stalledText = 'the disk of this gateway has stalled';
 
-/** The pause before a question that no leader has answered is repeated. */
+/** The pause before a question that no owner has answered is repeated. */
 const againMs = 100;
 
 /**
- * Lets a standby of a group serve default reads as its leader would, so that behind a load balancer any server will do. It asks
- * the leader how far the group's log goes, and waits until that is here. A leader that has not heard from a majority for a moment
- * asks too, since it may have been replaced.
+ * Lets every gateway of a region serve default reads as their owner there would, so that behind a load balancer any gateway will
+ * do. It asks the owner, or the leader of the owning group, how far its log goes, and waits until that is here. A leader that has
+ * not heard from a majority for a moment asks too, since it may have been replaced.
  *
- * If no leader answers, or this server's disk has stalled, the group may be taking writes without this server:
- *
- * - While most of its servers count as alive, a read of keys or sessions waits as a write does, and is then refused.
- * - Once most count as failed, reads are served from this copy. A server that is cut off from all gateways cannot be told from
- *   that, but it has by then reported for seconds that it is not ready.
- * - A read of the catalog is always served. Every gateway writes a part of it, so no leader could vouch for all of it.
- *
- * A spare asks too, but it hears no heartbeats. So it waits only as long as an election takes, and then serves its copy.
+ * If nobody responds, or this server's disk has stalled, the owner may be taking writes without this gateway. The read then waits as
+ * a write does, and is refused, as at a server of Consul. Owners in other regions are never asked.
  */
 export class LeaderCatchUp {
   readonly #machine: GatewayMachine;
@@ -53,45 +55,60 @@ export class LeaderCatchUp {
   /** Undefined: there is nothing to wait for. */
   of(scopes: readonly ReadScope[]): Promise<CatchUpResult> | undefined {
     const { groups, replica } = this.#machine;
-    const spareOf = groups.spareOf().filter((id) => groups.hasMajority(id));
-    const followed = spareOf.length > 0 ? spareOf : groups.followed(this.#monoMs());
-    if (followed.length === 0) return undefined;
-    const zones = scopes.flatMap((scope) => zonesInScope(replica.zones, scope));
-    const owners = zones.map(({ ownerId }) => ownerId);
-    const hasSessions = scopes.some(({ kind }) => kind === 'sessions');
-    const asked = followed.filter((id) => hasSessions || owners.includes(id));
-    if (asked.length === 0) return undefined;
-    if (spareOf.length > 0) {
-      const caughtUp = Promise.all(asked.map((id) => this.#ask(id)));
-      return Promise.race([caughtUp, this.#loop.sleep(groups.waits.electionMs)]).then(() => false);
+    const followed = [...groups.followed(this.#monoMs()), ...groups.spareOf()];
+    /** By owner and, for a single gateway, by zone. */
+    const asked = new Map<string, Question>();
+    const askOwner = (ownerId: string, zone: string): void => {
+      if (replica.groups.has(ownerId))
+        asked.set(ownerId, { ownerId, zone, scope: { kind: 'leader', id: ownerId } });
+      else asked.set(`${ownerId} ${zone}`, { ownerId, zone, scope: { kind: 'key', key: zone } });
+    };
+    let isAll = true;
+    for (const scope of scopes) {
+      // Consul owns a lent zone, and migration/routing has decided that its copy may be read.
+      const zones = zonesInScope(replica.zones, scope);
+      const owned = zones.filter(({ lent }) => lent !== true);
+      if (isOfEveryGateway(scope)) {
+        isAll = false;
+        if (scope.kind === 'sessions' || owned.length > 0) for (const id of followed) askOwner(id, '');
+        continue;
+      }
+      const near = owned.filter(({ ownerId }) => followed.includes(ownerId) || this.#isNeighbour(ownerId));
+      isAll &&= near.length === zones.length;
+      for (const { ownerId, prefix } of near) askOwner(ownerId, prefix);
     }
-    const isAll = !scopes.some(isOfEveryGateway) && owners.every((id) => asked.includes(id));
-    const isCatalog = scopes.every(({ kind }) => kind === 'catalog');
-    const words = asked.map((id) =>
-      isCatalog ? this.#ask(id) : this.#insist(id, zones.find(({ ownerId }) => ownerId === id)?.prefix ?? ''),
-    );
-    return Promise.all(words).then(
-      (all) => all.find((word) => typeof word !== 'boolean') ?? (isAll && !all.includes(false)),
+    if (asked.size === 0) return undefined;
+    return Promise.all([...asked].map(([name, question]) => this.#insist(name, question))).then(
+      (refusals) => refusals.find((each) => each !== undefined) ?? isAll,
     );
   }
 
-  async #insist(groupId: string, zone: string): Promise<CatchUpResult> {
+  /** Whether an owner is in this gateway's region, and this gateway is no part of it. */
+  #isNeighbour(ownerId: string): boolean {
+    const { groups, nodeId, swim } = this.#machine;
+    return (
+      ownerId !== nodeId && !groups.hasSeat(ownerId) && groups.regionOf(ownerId) === swim.self.facts.region
+    );
+  }
+
+  /** Resolves to undefined once this gateway has caught up. */
+  async #insist(name: string, { ownerId, zone, scope }: Question): Promise<Unconfirmed | undefined> {
     const machine = this.#machine;
     const dueMs = this.#monoMs() + machine.holdMs;
-    while (!(await this.#ask(groupId))) {
-      if (!machine.groups.hasMajority(groupId)) return false;
+    while (!(await this.#ask(name, scope))) {
       if (this.#monoMs() >= dueMs) {
-        const reason = this.#loop.isStalled ? stalledText : noLeaderText;
-        return { kind: 'unconfirmed', zone, owner: machine.ownerName(groupId) ?? groupId, reason };
+        const silent = scope.kind === 'leader' ? noLeaderText : 'it does not respond';
+        const reason = this.#loop.isStalled ? stalledText : silent;
+        return { kind: 'unconfirmed', zone, owner: machine.ownerName(ownerId) ?? ownerId, reason };
       }
       await (this.#pause ??= this.#loop.sleep(againMs).then(() => (this.#pause = undefined)));
     }
-    return true;
+    return undefined;
   }
 
-  #ask(groupId: string): Promise<boolean> {
-    const questions = this.#questions.get(groupId) ?? { present: undefined, next: undefined };
-    this.#questions.set(groupId, questions);
+  #ask(name: string, scope: ConfirmScope): Promise<boolean> {
+    const questions = this.#questions.get(name) ?? { present: undefined, next: undefined };
+    this.#questions.set(name, questions);
     const begin = (): Promise<boolean> => {
       questions.next = undefined;
       if (this.#loop.isStalled) return Promise.resolve(false);
@@ -101,7 +118,7 @@ export class LeaderCatchUp {
           resolve(isConfirmed);
         };
         questions.giveUp = () => end(false);
-        this.#loop.ask({ kind: 'confirm', scope: { kind: 'leader', id: groupId } }, (answer) =>
+        this.#loop.ask({ kind: 'confirm', scope }, (answer) =>
           end(answer.kind === 'confirmed' && answer.confirmation.kind === 'confirmed'),
         );
       });
