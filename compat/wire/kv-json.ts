@@ -14,6 +14,9 @@ export function base64(bytes: Uint8Array, start = 0): string {
  * Renders a key as Consul does. The text is built by hand because it is the most frequent body. An empty value is
  * `null`, and `Session` appears only while the key is locked. `withValue: false`: for the results of writes in a
  * transaction.
+ *
+ * CreateIndex is the stamp of the key's first write, or Consul's CreateIndex for a copy. So every gateway shows the same, and keys
+ * keep their order of creation.
  */
 export function renderKvEntry(row: ScannedRow, withValue = true): string {
   const bytes = row.value as Uint8Array;
@@ -21,7 +24,7 @@ export function renderKvEntry(row: ScannedRow, withValue = true): string {
   if (start > 0 && start < bytes.length && withValue) {
     return (
       `{"LockIndex":0,"Key":${renderJsonString(row.key)},"Flags":0,"Value":"${base64(bytes, start)}",` +
-      `"CreateIndex":${row.createIndex},"ModifyIndex":${row.modifyIndex}}`
+      `"CreateIndex":${row.born},"ModifyIndex":${row.modifyIndex}}`
     );
   }
   const kv = decodeKv(bytes);
@@ -29,6 +32,6 @@ export function renderKvEntry(row: ScannedRow, withValue = true): string {
   const session = kv.session === '' ? '' : `"Session":${renderJsonString(kv.session)},`;
   return (
     `{"LockIndex":${kv.lockIndex},"Key":${renderJsonString(row.key)},"Flags":${kv.flags},"Value":${value},` +
-    `${session}"CreateIndex":${row.createIndex},"ModifyIndex":${row.modifyIndex}}`
+    `${session}"CreateIndex":${row.born},"ModifyIndex":${row.modifyIndex}}`
   );
 }

@@ -210,7 +210,7 @@ export interface KeyRecorder {
   close(): void;
 }
 
-export type ScannedRow = Pick<Row, 'key' | 'value' | 'createIndex' | 'modifyIndex'>;
+export type ScannedRow = Pick<Row, 'key' | 'value' | 'born' | 'createIndex' | 'modifyIndex'>;
 
 export interface KeyRow {
   readonly key: string;

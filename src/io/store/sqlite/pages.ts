@@ -79,7 +79,7 @@ export class SqlitePages {
       bytes += size;
       const row = storedRow({ kind, key, value, ix: secondaryKeys[rows.length] ?? null }, facts, first);
       expectSound(row);
-      rows.push({ key, value, createIndex: row.createIndex, modifyIndex: row.modifyIndex });
+      rows.push({ key, value, born: row.born, createIndex: row.createIndex, modifyIndex: row.modifyIndex });
     }
     return rows;
   }
