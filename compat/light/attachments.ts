@@ -429,7 +429,7 @@ export class Attachments {
     const wasMassFailure = this.inMassFailure > 0;
     this.#peers = ifChanged(this.#peers, this.#options.peers());
     this.#listenerPeers = ifChanged(this.#listenerPeers, this.#options.peers(true));
-    for (const key of this.#silent.tick(ports.monoMs(), this.#fitness.isCutOff)) {
+    for (const key of this.#silent.tick(ports.monoMs(), this.#fitness.isCutOff, this.#fitness.hasFullCore)) {
       if (this.#failing.has(key)) continue;
       this.#drop(this.#byNode.get(key));
       const health = attachedHealth(view, key);
@@ -447,12 +447,9 @@ export class Attachments {
     }
     if (wasMassFailure === this.inMassFailure > 0) return;
     if (wasMassFailure) return log.info({}, 'The mass failure of light agents is over');
-    const advice = this.#fitness.hasFullCore
-      ? "this gateway's core is full"
-      : 'check firewalls and routes to this gateway';
     log.error(
       { silent: this.inMassFailure, attached: this.size },
-      `Many light agents fell silent at once: ${advice}. Their nodes keep their last ` +
+      `Many light agents fell silent at once, while this gateway's core is full. Their nodes keep their last ` +
         `state for up to ${massFailureMsMax / 60_000} minutes`,
     );
   }

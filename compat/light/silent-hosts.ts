@@ -22,14 +22,14 @@ interface Host {
 
 /**
  * Decides which of a gateway's hosts have failed. Silence is counted only while the gateway runs, so that its own stall fails
- * nobody. If a large share of them is silent at once, a network fault is more likely than their death, and they fail later.
+ * nobody. If a large share of them is silent while its core is full, it may just not hear them, and they fail later.
  */
 export class SilentHosts {
   readonly #hosts = new Map<string, Host>();
   readonly #share: number;
   #runningMs = 0;
   #lastTickMs: number | undefined;
-  /** Hosts return one by one when the fault is repaired. So the last of them get the usual time after a mass failure. */
+  /** Hosts are heard one by one when the load ends. So the last of them get the usual time after a mass failure. */
   #massFailureSeenMs = -Infinity;
   #silent = 0;
   /**
@@ -75,7 +75,7 @@ export class SilentHosts {
   }
 
   /** Returns the hosts that have failed, at every tick until they are forgotten. While `isPaused` silence does not count. */
-  tick(nowMs: number, isPaused: boolean): readonly string[] {
+  tick(nowMs: number, isPaused: boolean, hasFullCore: boolean): readonly string[] {
     const passedMs = isPaused ? 0 : Math.min(nowMs - (this.#lastTickMs ?? nowMs), 2 * tickMs);
     if (this.#runningMs - this.#attachedMs < crowdMs) this.#arrivedMs += passedMs;
     this.#runningMs += passedMs;
@@ -86,7 +86,7 @@ export class SilentHosts {
       heard += 1;
       if (this.#runningMs - heardMs >= suspectMs) silent += 1;
     }
-    this.#silent = silent >= massFailureHostsMin && silent > this.#share * heard ? silent : 0;
+    this.#silent = hasFullCore && silent >= massFailureHostsMin && silent > this.#share * heard ? silent : 0;
     if (this.#silent > 0) this.#massFailureSeenMs = this.#runningMs;
     const isHolding = this.#runningMs - this.#massFailureSeenMs < silenceMsMax;
     const areArriving = this.#runningMs - this.#arrivedMs < silenceMsMax;

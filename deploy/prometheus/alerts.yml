@@ -81,7 +81,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: '{{ $labels.instance }} has lost many light agents at once'
-          description: 'Check the firewall between hosts and gateways. Their last state is kept for five minutes at most.'
+          description: 'Its core is full, so it may just not hear them. Their last state is kept for five minutes at most.'
       - alert: GrapevineEntriesMissing
         expr: grapevine_origin_missing > 0
         for: 1m

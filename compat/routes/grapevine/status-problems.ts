@@ -254,16 +254,11 @@ function linksDown({ LinksDown = [], FullCores = [], Gateway }: StatusView): rea
   ];
 }
 
-function massFailure({
-  MassFailureHosts: hosts = 0,
-  FullCores = [],
-  Gateway,
-}: StatusView): readonly string[] {
+function massFailure({ MassFailureHosts: hosts = 0 }: StatusView): readonly string[] {
   if (hosts === 0) return [];
-  const advice = FullCores.includes(Gateway.Name)
-    ? 'this gateway may be too busy to hear them'
-    : 'check firewalls and routes to this gateway';
-  return [`${hosts} light agents fell silent at once, and keep their last state for 5 minutes: ${advice}`];
+  return [
+    `${hosts} light agents fell silent at once, and keep their last state for 5 minutes: this gateway may be too busy to hear them`,
+  ];
 }
 
 function hostsLackingToken({ HostsLackingToken: hosts = [] }: StatusView): readonly string[] {

@@ -28,8 +28,9 @@ const only = (status: string | undefined): ReadonlySet<string | undefined> => ne
 const propose = (gateway: SimGateway, command: Command): void =>
   gateway.process.loop.propose(command, () => {});
 
-test('a firewall before most hosts raises an alert, and fails none that returns in time', async () => {
+test('a gateway with a full core that stops hearing most hosts raises an alert, and fails none that returns in time', async () => {
   const world = await worldWith(1, 21);
+  world.hasFullCores = true;
   const [dead, ...cut] = world.hosts.slice(0, 20);
   must(dead).die();
   for (const host of cut) host.cutFrom.add(world.gateway(0));
@@ -67,8 +68,9 @@ test('requests from before the start do not lead a host to another gateway than 
   expect(astray.map(({ name }) => name)).toEqual([]);
 });
 
-test('after a mass death the hosts keep their state for five minutes at most', async () => {
+test('after a mass death, the hosts of a gateway with a full core keep their state for five minutes at most', async () => {
   const world = await worldWith(1, 12);
+  world.hasFullCores = true;
   for (const host of world.hosts) host.die();
   await world.pass(295_000);
   expect(statuses(world, world.hosts)).toEqual(only('passing'));
@@ -80,6 +82,8 @@ test.each([
   [14, 40],
   [20, 40],
   [9, 9],
+  [20, 21],
+  [40, 40],
 ])('%i dead hosts of %i are no mass failure, and are critical within 12 s', async (count, all) => {
   const world = await worldWith(1, all);
   const dead = world.hosts.slice(0, count);
