@@ -9,6 +9,7 @@ import {
   type RouteResult,
 } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 import type { Command } from '../../src/state/command.ts';
 import { authorityOf, isDual, readerOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
@@ -29,7 +30,14 @@ import {
   type WriteTarget,
 } from '../consul/rules/write-target.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { hasConsulIndex, hasKnownRights, isBlocking, isStale, type Routed } from './routed-request.ts';
+import {
+  hasConsulIndex,
+  hasKnownRights,
+  isBlocking,
+  isConsistent,
+  isStale,
+  type Routed,
+} from './routed-request.ts';
 import { relayTxn } from './catalog-relay.ts';
 import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
 import { ConsulIndexes } from './consul-indexes.ts';
@@ -119,7 +127,7 @@ export class KeyRouter {
     const passed = source.pass(asked, rules, isHere);
     if (passed.kind !== 'proxied' || isStale(asked)) return passed;
     return whileSourceDecides(passed, {
-      ...this.#stepCheck([request.rest], () => this.rulesOfRead(request)),
+      ...this.#stepCheck(asked, [request.rest], () => this.rulesOfRead(request)),
       here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
     });
   }
@@ -217,7 +225,7 @@ export class KeyRouter {
       if (passed.kind !== 'proxied' || isStale(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
       return whileSourceDecides(passed, {
-        ...this.#stepCheck(keys, () => joinRoutings(routingsNow()).rules),
+        ...this.#stepCheck(asked, keys, () => joinRoutings(routingsNow()).rules),
         here: () => {
           const side = joinRoutings(routingsNow()).authority;
           if (side === 'source') return undefined;
@@ -281,11 +289,11 @@ export class KeyRouter {
     const announced = async <R extends Reply | ProxiedReply>(pending: Promise<R>): Promise<R> => {
       const { status, body } = await pending;
       // A refusal may mean that the copy is outdated. The client would then read the same index again.
-      const isStale =
+      const isOutdated =
         status === 409 &&
         (typeof body === 'string' || Buffer.isBuffer(body)) &&
         body.includes('index is stale');
-      if (status === 200 || isStale) void relayTxn(this.#context, ops, status === 200);
+      if (status === 200 || isOutdated) void relayTxn(this.#context, ops, status === 200);
       if (status === 200) await this.#parts.peers.announce(undefined);
       return pending;
     };
@@ -298,11 +306,20 @@ export class KeyRouter {
     this.#parts.dual?.ownWrites.noteUnindexed(targets, this.#context.proxy?.highWater ?? 0);
   }
 
-  #stepCheck(keys: readonly string[], rules: () => readonly PhaseRule[]): StepCheck {
+  /** A default read waits for a step that this gateway has missed. The monitor of a lock must get its refusal at once. */
+  #stepCheck(asked: RoutedRequest, keys: readonly string[], rules: () => readonly PhaseRule[]): StepCheck {
     const { pauses, dual } = this.#parts;
+    const { gateway, phases } = this.#context;
+    const missedStep = async (): Promise<Reply | undefined> => dual?.missedStep(rules().filter(isGuarded));
+    const afterStep = async (refusal: Reply | undefined): Promise<Reply | undefined> => {
+      if (refusal === undefined || isConsistent(asked) || !rules().some(isGuarded)) return refusal;
+      const { promise, resolve } = Promise.withResolvers<void>();
+      await inTime(gateway.clock, gateway.groupWaits().holdMs, promise).finally(phases.onChange(resolve));
+      return missedStep();
+    };
     return {
       pause: () => keys.map((key) => pauses.pauseOf('kv', key)).find((each) => each !== undefined),
-      missedStep: async () => dual?.missedStep(rules().filter(isGuarded)),
+      missedStep: () => missedStep().then(afterStep),
     };
   }
 
@@ -387,7 +404,7 @@ export class KeyRouter {
     if (!showsState(reply)) return reply;
     const refusal = isStale(asked)
       ? undefined
-      : await missedStepAfterPause(this.#stepCheck([request.rest], rules));
+      : await missedStepAfterPause(this.#stepCheck(asked, [request.rest], rules));
     const instead = terms() === before ? refusal : this.#checkedList(merged, asked, signal);
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;

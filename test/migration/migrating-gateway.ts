@@ -99,9 +99,9 @@ export class MigratingGateway {
     this.http = new HttpFixture({
       routes: routeTable,
       fleet: {
- freshness: () => ({ knownLeader: true, lastContactMs: 0 }),
- copyOfConsul: () => this.requests.interceptor.copy,
- },
+        freshness: () => ({ knownLeader: true, lastContactMs: 0 }),
+        copyOfConsul: () => this.requests.interceptor.copy,
+      },
       dispatcher: {
         interceptor: {
           isIdle: false,

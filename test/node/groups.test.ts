@@ -80,41 +80,38 @@ describe('a group', () => {
     expect(leader.process.port.catchUp(scopes)).toBeUndefined();
   });
 
-  it('lets a standby serve default reads alone once most servers have failed, and say so', async () => {
+  it('has a standby refuse default reads once most servers have failed, and tells stale ones so', async () => {
     const fleet = await GroupFleet.start(3);
     const { quiet, leader, standbys } = fleet;
     const { port } = must(standbys[0]).process;
     for (const server of [leader, must(standbys[1])]) server.crash('killed');
     const scope = { kind: 'key', key: 'k' } as const;
     await quiet.pass(2000);
-    expect(await quiet.result(port.catchUp([scope]))).toBe(false);
+    expect(await quiet.result(port.catchUp([scope]))).toMatchObject({ kind: 'unconfirmed' });
     expect(port.freshness(scope).knownLeader).toBe(false);
   });
 
   it.each([
     ['is cut from its peers', 'leader'],
     ['has a hung disk', 'disk'],
-  ])(
-    'refuses default reads of keys and sessions at a server that %s, and serves the catalog',
-    async (_, cause) => {
-      const fleet = await GroupFleet.start(4);
-      const { quiet, leader, standbys } = fleet;
-      if (cause === 'disk') quiet.fleet.slowDown(leader, 1e6, 60_000);
-      else quiet.cut(leader, ...standbys);
-      void quiet.send(leader, put('other', 'v'));
-      await fleet.elected(leader);
-      const { port } = leader.process;
-      const words = [{ kind: 'key', key: 'k' }, { kind: 'sessions' }, { kind: 'catalog' }] as const;
-      const refusal = {
-        kind: 'unconfirmed',
-        zone: '',
-        owner: 'group main',
-        reason: expect.stringContaining(cause),
-      };
-      const asked = Promise.all(words.map((scope) => must(port.catchUp([scope]))));
-      expect(await quiet.result(asked)).toEqual([refusal, refusal, false]);
-    },
-  );
+  ])('refuses default reads of keys, sessions and the catalog at a server that %s', async (_, cause) => {
+    const fleet = await GroupFleet.start(4);
+    const { quiet, leader, standbys } = fleet;
+    if (cause === 'disk') quiet.fleet.slowDown(leader, 1e6, 60_000);
+    else quiet.cut(leader, ...standbys);
+    void quiet.send(leader, put('other', 'v'));
+    await fleet.elected(leader);
+    const { port } = leader.process;
+    const words = [{ kind: 'key', key: 'k' }, { kind: 'sessions' }, { kind: 'catalog' }] as const;
+    const refusal = {
+      kind: 'unconfirmed',
+      zone: '',
+      owner: 'group main',
+      reason: expect.stringContaining(cause),
+    };
+    const asked = Promise.all(words.map((scope) => must(port.catchUp([scope]))));
+    expect(await quiet.result(asked)).toEqual([refusal, refusal, refusal]);
+  });
 
   it('holds a default read through seconds without a leader, and then has the newest write', async () => {
     const { quiet, leader, standbys } = await GroupFleet.start(4);

@@ -305,7 +305,7 @@ test.each<[string, (scene: Scene) => unknown]>([
 ])('while %s, no index falls, and a blocking query sees the next registration', async (_, harm) => {
   const script = async (scene: Scene): Promise<void> => {
     const { fleet, other, pass } = scene;
-    const register = (Node: string, Service: string): Promise<string> =>
+    const addService = (Node: string, Service: string): Promise<string> =>
       send(
         scene,
         other,
@@ -331,14 +331,14 @@ test.each<[string, (scene: Scene) => unknown]>([
       return found;
     };
     await send(scene, other, 'PUT', url, 'old');
-    for (const name of ['db', 'api']) await register('n1', name);
+    for (const name of ['db', 'api']) await addService('n1', name);
     await pass(2000);
     const before = await indexes();
     harm(scene);
-    await register('n2', 'db');
+    await addService('n2', 'db');
     const after = await indexes();
     expect(paths.filter((_path, at) => must(after[at]) < must(before[at]))).toEqual([]);
-    await register('n3', 'db');
+    await addService('n3', 'db');
     expect(await send(scene, other, 'GET', `${paths[0]}?index=${after[0]}`)).toContain('"n3"');
     fleet.migration.links.proxy = () => undefined;
   };

@@ -20,7 +20,13 @@ const ageOf = ({ headers }: Response): number => Number(headers['x-consul-lastco
 async function copy(text: string, stamp: number): Promise<void> {
   const value = encodeKv({ flags: 0n, lockIndex: 0, session: '', value: Buffer.from(text) });
   const records = [{ kind: Kind.kv, key: 'app/a', stamp, born: 1, ix: null, value }];
-  await migrating.gateway.propose({ kind: 'mirror-apply', source: 'dc1:test', timeline: 0, cursors: {}, records });
+  await migrating.gateway.propose({
+    kind: 'mirror-apply',
+    source: 'dc1:test',
+    timeline: 0,
+    cursors: {},
+    records,
+  });
 }
 
 /** Lets time pass, in which the copier reports this. */
@@ -63,10 +69,14 @@ describe('keys in local-reads', () => {
         await ask(`kv/app/?recurse&${mode}`),
         await migrating.http.request(`/v1/txn?${mode}`, txn),
       ];
-      return responses.map(({ status, text }) => (status !== 200 ? text : text.includes(btoa('copy')) ? 'copy' : 'consul'));
+      return responses.map(({ status, text }) =>
+        status !== 200 ? text : text.includes(btoa('copy')) ? 'copy' : 'consul',
+      );
     };
-    for (const mode of ['', 'cached', 'consistent']) expect([mode, ...new Set(await sides(mode))]).toEqual([mode, 'consul']);
-    for (const mode of ['stale', 'max_stale=1h']) expect([mode, ...new Set(await sides(mode))]).toEqual([mode, 'copy']);
+    for (const mode of ['', 'cached', 'consistent'])
+      expect([mode, ...new Set(await sides(mode))]).toEqual([mode, 'consul']);
+    for (const mode of ['stale', 'max_stale=1h'])
+      expect([mode, ...new Set(await sides(mode))]).toEqual([mode, 'copy']);
   });
 
   test('many default reads share one read of the term key', async () => {
@@ -154,7 +164,9 @@ describe('the catalog in local-reads', () => {
     index = 50;
     consul.bend = ({ url }, res) => {
       if (!url.startsWith('/v1/catalog/nodes')) return undefined;
-      res.writeHead(200, { 'X-Consul-Index': index }).end('[{"Node":"only-at-consul","Address":"192.0.2.1"}]');
+      res
+        .writeHead(200, { 'X-Consul-Index': index })
+        .end('[{"Node":"only-at-consul","Address":"192.0.2.1"}]');
       return 'handled';
     };
   });
@@ -171,7 +183,11 @@ describe('the catalog in local-reads', () => {
     const watch = ask(`catalog/nodes?wait=300ms&index=${(await ask('catalog/nodes')).index}`);
     migrating.replication = { lagMs: Infinity };
     await migrating.proved();
-    expect([await nodes('consistent'), await nodes(), await nodes('index=50')]).toEqual(['consul', 'consul', 'consul']);
+    expect([await nodes('consistent'), await nodes(), await nodes('index=50')]).toEqual([
+      'consul',
+      'consul',
+      'consul',
+    ]);
     expect((await watch).text).toContain('only-at-consul');
   });
 

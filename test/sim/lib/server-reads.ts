@@ -9,7 +9,7 @@ import { isAbove, rowText } from './ledger.ts';
 /** A deposed leader may serve default reads for so long, where servers that have just restarted elected its successor. */
 const overlapMs = 600;
 
-/** Checks that a default read at any server of the group has every write that was acknowledged, unless it is refused, or the server counts most of the group as failed. */
+/** Checks that a default read at any server of the group has every write that was acknowledged, unless it is refused. */
 export class ServerReads {
   readonly #fleet: Fleet;
   /** By key. */
@@ -41,10 +41,8 @@ export class ServerReads {
       if (!machine.groups.hasSeat(group.id) || !isOwner || !port.isComplete) return;
       const scope = { kind: 'key', key } as const;
       const asked = port.catchUp([scope]);
-      const word = asked === undefined ? port.freshness(scope).knownLeader : await asked;
-      const isCurrent =
-        word === true || (word === false && asked !== undefined && machine.groups.hasMajority(group.id));
-      if (gateway.run !== run || !isCurrent || excuses.covers(key)) return;
+      const isRefused = typeof (await asked) === 'object';
+      if (gateway.run !== run || isRefused || excuses.covers(key)) return;
       // Without a row, the key was deleted and its tombstone collected.
       const row = gateway.store.get(Kind.kv, key);
       if (row !== undefined && isAbove(written, row))

@@ -54,7 +54,10 @@ export function simHttp(
 }
 
 /** What the routes of replicated data use. Of an agent, a simulated gateway has only what tells the regions of nodes. */
-export function contextOf({ gateway, rng }: Life, copyOfConsul: FreshnessPort['copyOfConsul'] = () => undefined): RouteContext {
+export function contextOf(
+  { gateway, rng }: Life,
+  copyOfConsul: FreshnessPort['copyOfConsul'] = () => undefined,
+): RouteContext {
   const { port, machine } = gateway.process;
   const fleet = {
     members: () => machine.swim.members(),

@@ -381,7 +381,7 @@ describeRealConsul('shadow reads beside a real Consul', () => {
     rules.set(ruleOf('kv', '', 'local-reads'), ruleOf('catalog', '', 'local-reads'));
     await asked('/v1/kv/app/bytes');
     await asked('/v1/catalog/nodes');
-    expect((await heard(2)).map(({ answeredBy }) => answeredBy)).toEqual(['here', 'here']);
+    expect((await heard(2)).map(({ answeredBy }) => answeredBy)).toEqual(['source', 'here']);
     rules.set(ruleOf('kv', '', 'dual'), ruleOf('catalog', '', 'mirror'));
     await asked('/v1/kv/app/bytes');
     await asked('/v1/catalog/nodes');
