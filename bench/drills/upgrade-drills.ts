@@ -1,25 +1,11 @@
 import { must } from '../../src/kernel/assert.ts';
 import { gatewayCommand } from '../../test/support/gateway-process.ts';
-import { fleetFile } from '../../test/support/reference/grapevine.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { releasedProgram } from '../../test/support/released.ts';
 import { type Drill, log } from './drill.ts';
 import { inTurn } from './server-drills.ts';
 
-function startingWith(commit: string): Pick<Drill, 'isOfOneMachine' | 'hasNoConsulRow' | 'fleet'> {
-  return {
-    isOfOneMachine: false,
-    hasNoConsulRow: true,
-    fleet: {
-      program: () => releasedProgram(commit),
-      // Earlier releases do not know the key `regional`.
-      prepare(machine) {
-        if (machine.isServer)
-          machine.write('zones.hcl', fleetFile('zones.hcl').replace('regional = true', ''));
-      },
-    },
-  };
-}
+const ofLastRelease = { isOfOneMachine: false, hasNoConsulRow: true, fleet: { program: releasedProgram } };
 
 /** As the manual says: SIGTERM would make a light agent leave. */
 async function upgrade(machine: Machine): Promise<void> {
@@ -30,12 +16,19 @@ async function upgrade(machine: Machine): Promise<void> {
   await machine.restart();
 }
 
-/** One host is upgraded too, and the others go through the cutover with the release of `commit`. */
-function inMigration(name: string, commit: string): Drill {
-  return {
-    ...startingWith(commit),
-    name,
+export const upgradeDrills: readonly Drill[] = [
+  {
+    // The hosts stay on the last release.
+    ...ofLastRelease,
+    name: 'all-upgraded',
+    run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
+  },
+  {
+    // One host is upgraded too, and the others go through the cutover with the last release.
+    ...ofLastRelease,
+    name: 'local-reads-all-upgraded',
     phase: 'local-reads',
+    keepsNodes: true,
     async run(scene) {
       const { fleet, hosts } = scene;
       await inTurn(scene, fleet.servers, upgrade);
@@ -44,18 +37,5 @@ function inMigration(name: string, commit: string): Drill {
       await fleet.run(['migrate', 'report', '-restart', '-reason=upgraded']);
       await fleet.run(['migrate', 'run', '-to=cutover', '-evidence=2s', '-yes'], undefined, log);
     },
-  };
-}
-
-export const upgradeDrills: readonly Drill[] = [
-  {
-    // From release 0.3. The hosts stay on that release.
-    ...startingWith('f88db4f2'),
-    name: 'all-upgraded',
-    run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
   },
-  { ...inMigration('local-reads-all-upgraded-from-0.8', '0d4cca37'), keepsNodes: true },
-  { ...inMigration('local-reads-all-upgraded-from-0.7', '93767d85'), keepsNodes: true },
-  inMigration('local-reads-all-upgraded-from-0.4', '3bf09e90'),
-  inMigration('local-reads-all-upgraded-from-0.5', '1aedc18e'),
 ];

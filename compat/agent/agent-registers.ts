@@ -6,7 +6,7 @@ import { encodeValue } from '../../src/state/values.ts';
 export type RegisterPut = LocalCommand['puts'][number];
 export type RegisterDelete = LocalCommand['deletes'][number];
 
-// Tokens have registers of their own: an earlier release would publish all fields of a service's register in the catalog.
+// Tokens have registers of their own, so that no secret is among the fields of a service, which the catalog publishes.
 
 /** The key of the token, given the register of its service or check. */
 export function tokenKey({ kind, key }: RegisterDelete): string {

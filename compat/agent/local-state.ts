@@ -77,7 +77,7 @@ export class LocalState {
     return orphans;
   }
 
-  /** The token of the stored service or check. Earlier releases kept none. */
+  /** The token of the stored service or check. Data of old releases has none. */
   #tokenOf(row: Row): string {
     const held = this.#view.get(Kind.registrationToken, tokenKey(row as RegisterDelete));
     return held?.value ? decodeValue<{ readonly secret: string }>(held.value).secret : '';

@@ -110,7 +110,7 @@ export function decodeCheck(fields: GoFields, node: string, typed: boolean): Che
   };
 }
 
-/** The times of a check, where they are known. Values of checks that have none stay equal to those of older gateways. */
+/** The times of a check, where they are known. Values of checks that have none stay equal to those that old releases have stored. */
 export function timesOf(interval: string, timeout: string): Pick<CheckValue, 'interval' | 'timeout'> {
   return { ...(interval === '' ? {} : { interval }), ...(timeout === '' ? {} : { timeout }) };
 }

@@ -466,16 +466,15 @@ export const calls = {
     topic: 'evidence',
     request: evidenceRequestSchema,
     reply: partSchema,
-    limitMs: (request) => 5000 + (request?.settleMs ?? 0),
+    limitMs: (request) => 5000 + request.settleMs,
   }),
-  /** The secret for redaction. Earlier releases require `settled`, and do not date their secret, which then counts as the oldest. */
+  /** The secret for redaction. */
   evidenceSecret: exchange(
     'evidence-secret',
     2000,
     z.object({
       secret: z.string().regex(/^[0-9a-f]{64}$/),
-      madeMs: z.number().default(0),
-      settled: z.boolean().optional(),
+      madeMs: z.number(),
     }),
   ),
   windowRestarts: exchange(
@@ -516,10 +515,8 @@ export const calls = {
         .max(tiesMax)
         .readonly(),
       isTieLost: z.boolean(),
-      /** Left out by release 0.8, which counts only since its start. */
-      countedSinceMs: z.number().optional(),
-      /** Left out by release 0.7, which counts only keys that are being migrated. */
-      displaced: z.array(displacedHostForm).readonly().optional(),
+      countedSinceMs: z.number(),
+      displaced: z.array(displacedHostForm).readonly(),
     }),
     limitMs: () => 5000,
   }),

@@ -31,19 +31,19 @@ export interface HostFacts {
     readonly isAgentAlive: boolean;
     /** The names of the sessions on that agent's node. They end when it leaves. */
     readonly sessions: readonly string[];
-    /** The same for the light agent's node, at Consul and at the gateways. Gateways of release 0.5 do not tell. */
+    /** The same for the light agent's node, at Consul and at the gateways. Left out: Consul does not tell. */
     readonly lightSessions?: readonly string[];
     /** Rules that the migration token lacks to register the host's services at Consul. */
     readonly missingRights: readonly string[];
     /** What Consul shows for the light agent: ids of services, and the status of checks by id. */
     readonly services: readonly string[];
     readonly checks: Readonly<Record<string, string>>;
-    /** Whether the gateways can deliver Consul's events. Those of release 0.6 cannot, and do not tell. */
-    readonly readsEvents?: boolean;
-    /** Of the server to which this gateway forwards. Left out: Consul hides them, or the gateway has release 0.8 or earlier. */
+    /** Whether the gateways can deliver Consul's events. */
+    readonly readsEvents: boolean;
+    /** Of the server to which this gateway forwards. Left out: Consul hides them. */
     readonly settings?: ApiSettings | undefined;
-    /** What `-keep-node` needs to know. Gateways of release 0.5 do not tell. */
-    readonly keeping?: {
+    /** What `-keep-node` needs to know. */
+    readonly keeping: {
       /** Of Consul's node of this name. Empty: there is none. */
       readonly nodeId: string;
       /** Why the gateways could not take that node over. */

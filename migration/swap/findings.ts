@@ -70,14 +70,14 @@ export function servingFindings({ given, httpsListeners }: AgentConfig): readonl
 export function eventFindings({ watches }: AgentConfig, facts: HostFacts | undefined): readonly Finding[] {
   if (!facts?.consul || facts.phase === 'final' || watches.every(({ type }) => type !== 'event')) return [];
   return [
-    facts.consul.readsEvents === true
+    facts.consul.readsEvents
       ? note(
           'this host has a watch of events. An event with a filter (-node, -service, -tag) that is fired directly at Consul ' +
             'will not reach it: fire such events at a gateway or on a swapped host',
         )
       : loses(
-          "this host's watch of events would get old events again, and none with a filter: upgrade all gateways, and add " +
-            'event_prefix "" { policy = "read" } to the policy of the migration token. If both are done, Consul has not told ' +
+          "this host's watch of events would get old events again, and none with a filter: add " +
+            'event_prefix "" { policy = "read" } to the policy of the migration token. If it has that rule, Consul has not told ' +
             "the token's permissions: try again",
         ),
   ];
@@ -245,7 +245,7 @@ export function nameFindings(facts: HostFacts | undefined): readonly Finding[] {
   return [isShownAlready ? note(text) : loses(text)];
 }
 
-/** A session in `/v1/grapevine/locks`. Gateways of release 0.3 do not count its keys. */
+/** A session in `/v1/grapevine/locks`. The last two fields are there only while Consul has the sessions. */
 export interface Holder {
   readonly Name: string;
   readonly Node: string;

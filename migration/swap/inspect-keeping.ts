@@ -58,7 +58,6 @@ export const cannotKeep = (why: string): Finding => blocks(`the node cannot be k
 function nodeProblems({ Config }: Self, { consul }: HostFacts): readonly string[] {
   if (consul === null)
     return ['the gateways cannot read this host at Consul\'s servers: see "grapevine migrate status"'];
-  if (consul.keeping === undefined) return ['the gateways run an earlier release: upgrade all of them'];
   if (!consul.isAgentAlive || consul.keeping.nodeId.toLowerCase() !== Config.NodeID.toLowerCase())
     return [`Consul's servers do not show this agent as alive, with the ID ${Config.NodeID}: see its log`];
   return consul.keeping.problems;

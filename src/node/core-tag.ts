@@ -1,2 +1,2 @@
-/** A member has this tag while its core is full. Gateways of release 0.8 never set it. */
+/** A member has this tag while its core is full. */
 export const coreTag = 'core';

@@ -123,7 +123,7 @@ test.each([
   ['service', { ID: 'web' }, { AI }],
   ['check', { CheckID: 'c' }, times],
 ] as const)(
-  'a %s is copied with its newest fields, under the digest of older gateways',
+  'a %s is copied with its newest fields, under the digest of a stored copy without them',
   (kind, old, newest) => {
     expect(canonicalCatalogValue(kind, { ...old, ...newest })).toMatchObject(newest);
     expect(mirrorDigest.catalog(kind, { ...old, ...newest })).toBe(mirrorDigest.catalog(kind, old));

@@ -6,8 +6,6 @@ import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { sealedBy, sealingKeys } from '../../src/state/acl/secrets.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
-import { gatewayCommand } from '../support/gateway-process.ts';
-import { hasCommit, releasedProgram } from '../support/released.ts';
 import { rootCertificates } from 'node:tls';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
@@ -181,44 +179,39 @@ describe('a fleet with servers and a gateway that is none', () => {
   );
 });
 
-// A shallow clone lacks the program of that commit.
-(hasCommit('c53e2d5') ? test : test.skip)(
-  'tokens of a version that stored plain secrets work during an upgrade, and are sealed after it',
-  async () => {
-    const program = releasedProgram('c53e2d5');
-    const fleet = await FleetProcess.start({
-      detectsFailures: true,
-      regions: ['eu', 'us'],
-      config: { acl },
-      program,
-    });
-    try {
-      const tokens = [await fleet.gateway('g1').json<Token>('/v1/acl/token', reader)];
-      await fleet.gateway('g1').json('/v1/acl/auth-method', kubernetes);
-      for (const upgraded of fleet.gateways) {
-        await upgraded.restart({ program: gatewayCommand() });
-        await fleet.untilTogether();
-        tokens.push(await upgraded.json<Token>('/v1/acl/token', reader));
-        for (const gateway of fleet.gateways) {
-          for (const { SecretID } of tokens) expect(await statusOf(gateway, SecretID)).toBe(200);
-        }
-      }
-      const g2 = fleet.gateway('g2');
-      await fleet.until('all are sealed', () =>
-        inDatabase(g2, (store) =>
-          [
-            ...tokens.map(({ AccessorID }) => getAcl(store, 'token', AccessorID)?.value.secretId),
-            getAcl(store, 'auth-method', 'cluster')?.value.config,
-          ].every((stored = '') => sealedBy(stored) !== undefined),
-        ),
-      );
-      for (const each of tokens) {
-        expect(await statusOf(g2, each.SecretID)).toBe(200);
-        await fleet.until('it is shown', async () => (await shownSecret(g2, each)) === each.SecretID);
-      }
-    } finally {
-      await fleet.close();
+// The folder `plain-secrets` has the data directory of a gateway from before release 0.2, with a token and an auth method.
+test('plain secrets in the data of an old gateway keep working, and are sealed', async () => {
+  const fixture = join(import.meta.dirname, 'plain-secrets');
+  const facts = await readFile(join(fixture, 'facts.json'), 'utf8');
+  const { encrypt, token } = JSON.parse(facts) as { readonly encrypt: string; readonly token: Token };
+  const fleet = await FleetProcess.start({
+    detectsFailures: true,
+    regions: ['eu'],
+    config: { acl },
+    encrypt,
+  });
+  try {
+    const g1 = fleet.gateway('g1');
+    await g1.kill();
+    await g1.restoreData(join(fixture, 'g1'));
+    expect(await onDisk(g1, [token.SecretID])).toEqual([token.SecretID]);
+    await g1.restart();
+    const g2 = await fleet.add({ name: 'g2', region: 'us' });
+    await fleet.untilTogether();
+    const tokens = [token, await g2.json<Token>('/v1/acl/token', reader)];
+    await fleet.until('all are sealed', () =>
+      inDatabase(g2, (store) =>
+        [
+          ...tokens.map(({ AccessorID }) => getAcl(store, 'token', AccessorID)?.value.secretId),
+          getAcl(store, 'auth-method', 'cluster')?.value.config,
+        ].every((stored = '') => sealedBy(stored) !== undefined),
+      ),
+    );
+    for (const each of tokens) {
+      expect(await statusOf(g2, each.SecretID)).toBe(200);
+      await fleet.until('it is shown', async () => (await shownSecret(g2, each)) === each.SecretID);
     }
-  },
-  300_000,
-);
+  } finally {
+    await fleet.close();
+  }
+}, 300_000);

@@ -4,7 +4,6 @@ import { ask } from '../compat/dns/dns-client.ts';
 import { FleetClient } from '../support/fleet-client.ts';
 import { FleetProcess, memberStatus, newKey } from '../support/fleet-process.ts';
 import { startLightAgent } from '../support/light-agent-process.ts';
-import { hasCommit, releasedProgram } from '../support/released.ts';
 
 const { privateKey, publicKey } = generateKeyPairSync('rsa', { modulusLength: 2048 });
 
@@ -248,42 +247,35 @@ describe('access control lists are not written', () => {
     }
   }, 120_000);
 
-  // A shallow clone lacks the program of that commit.
-  (hasCommit('de4e47c') ? test : test.skip)(
-    'before every gateway enforces them, and one that does not cannot join afterwards',
-    async () => {
-      const fleet = await FleetProcess.start({
-        detectsFailures: true,
-        regions: ['eu'],
-        config: { acl: { enabled: true } },
+  test('before every gateway enforces them, and one that does not cannot join afterwards', async () => {
+    const fleet = await FleetProcess.start({
+      detectsFailures: true,
+      regions: ['eu'],
+      config: { acl: { enabled: true } },
+    });
+    try {
+      const open = await fleet.add({
+        name: 'g2',
+        region: 'us',
+        config: { acl: { enabled: false } },
       });
-      try {
-        const program = releasedProgram('de4e47c');
-        const older = await fleet.add({
-          name: 'g2',
-          region: 'us',
-          program,
-          config: { acl: { enabled: false } },
-        });
-        await fleet.untilTogether();
-        const g1 = fleet.gateway('g1');
-        const refused = await g1.put('/v1/acl/bootstrap');
-        expect([refused.status, refused.text]).toEqual([500, expect.stringMatching(/g2 would not/)]);
-        await g1.json('/v1/agent/force-leave/g2', {}).catch(() => undefined);
-        await older.terminate();
-        await fleet.until('g2 has left', async () => (await g1.members()).get('g2') !== 1);
-        await g1.put('/v1/agent/force-leave/g2?prune');
-        const made = JSON.parse((await g1.put('/v1/acl/bootstrap')).text) as Token;
-        expect(made.SecretID).toMatch(/^[0-9a-f-]{36}$/);
-        await older.restart().catch(() => undefined);
-        const members = await g1.json<{ Name: string; Status: number }[]>(
-          `/v1/agent/members?token=${made.SecretID}`,
-        );
-        expect(members.filter(({ Status }) => Status === 1).map(({ Name }) => Name)).toEqual(['g1']);
-      } finally {
-        await fleet.close();
-      }
-    },
-    240_000,
-  );
+      await fleet.untilTogether();
+      const g1 = fleet.gateway('g1');
+      const refused = await g1.put('/v1/acl/bootstrap');
+      expect([refused.status, refused.text]).toEqual([500, expect.stringMatching(/g2 would not/)]);
+      await g1.json('/v1/agent/force-leave/g2', {}).catch(() => undefined);
+      await open.terminate();
+      await fleet.until('g2 has left', async () => (await g1.members()).get('g2') !== 1);
+      await g1.put('/v1/agent/force-leave/g2?prune');
+      const made = JSON.parse((await g1.put('/v1/acl/bootstrap')).text) as Token;
+      expect(made.SecretID).toMatch(/^[0-9a-f-]{36}$/);
+      await open.restart().catch(() => undefined);
+      const members = await g1.json<{ Name: string; Status: number }[]>(
+        `/v1/agent/members?token=${made.SecretID}`,
+      );
+      expect(members.filter(({ Status }) => Status === 1).map(({ Name }) => Name)).toEqual(['g1']);
+    } finally {
+      await fleet.close();
+    }
+  }, 240_000);
 });

@@ -5,7 +5,7 @@ import Database from 'better-sqlite3';
 import { must } from '../../src/kernel/assert.ts';
 import { type FleetGateway, FleetProcess, memberStatus } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
-import { hasCommit, releasedProgram } from '../support/released.ts';
+import { releasedProgram } from '../support/released.ts';
 import { expectRecovered } from './recovered.ts';
 
 let fleet: FleetProcess;
@@ -58,27 +58,20 @@ async function knows(gateway: FleetGateway, origin: string): Promise<boolean> {
   return (await gateway.status()).Origins.some(({ Origin }) => Origin === origin);
 }
 
-// A shallow clone lacks the program of that commit.
-const testWithRelease = hasCommit('de4e47c') ? test : test.skip;
-
-testWithRelease(
-  'a gateway of de4e47c works with gateways that have agreed to a removal',
-  async () => {
-    const [g1, g2, g3] = await start();
-    await forget(g1, g2, g3);
-    const old = await fleet.add({
-      name: 'g4',
-      region: 'eu',
-      program: releasedProgram('de4e47c'),
-    });
-    await g2.putKey('by/new', '1');
-    await old.untilKey('by/new', '1');
-    await old.putKey('by/old', '2');
-    await g2.untilKey('by/old', '2');
-    expect((await old.status()).Quarantined).toBe(0);
-  },
-  180_000,
-);
+test('a gateway of the last release works with gateways that have agreed to a removal', async () => {
+  const [g1, g2, g3] = await start();
+  await forget(g1, g2, g3);
+  const old = await fleet.add({
+    name: 'g4',
+    region: 'eu',
+    program: releasedProgram(),
+  });
+  await g2.putKey('by/new', '1');
+  await old.untilKey('by/new', '1');
+  await old.putKey('by/old', '2');
+  await g2.untilKey('by/old', '2');
+  expect((await old.status()).Quarantined).toBe(0);
+}, 180_000);
 
 test('processes remove the log of a gateway that is gone, refuse its old database, and take an empty one in', async () => {
   const [g1, g2, g3] = await start();

@@ -65,7 +65,7 @@ test('every server of a group and a light agent refuse a name that is too long, 
 });
 
 test('a fleet in which release 0.9 has stored such names recovers by its upgrade, and has lost no write', async () => {
-  const fleet = await start({ regions: ['eu', 'eu'], program: releasedProgram('afca0fed') });
+  const fleet = await start({ regions: ['eu', 'eu'], program: releasedProgram() });
   const [owner, other] = [fleet.gateway('g1'), fleet.gateway('g2')];
   await owner.putKey(long, 'long');
   await owner.putKey('later', 'kept');

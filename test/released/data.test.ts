@@ -4,6 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { releases } from '../support/released.ts';
 import { type CommandResult, runCommand } from '../support/agent-process.ts';
 import { FleetClient } from '../support/fleet-client.ts';
 import { gatewayCommand, type GatewayProcess, startGateway } from '../support/gateway-process.ts';
@@ -35,16 +36,7 @@ interface Rule {
   readonly term: number;
 }
 
-describe.each([
-  'de4e47c',
-  '64beaa3b',
-  'f88db4f2',
-  '3bf09e90',
-  '1aedc18e',
-  'eda9dbd6',
-  '93767d85',
-  '0d4cca37',
-])('what gateways of %s stored', (commit) => {
+describe.each(releases)('what gateways of %s stored', (commit) => {
   const stored = join(import.meta.dirname, commit);
   const read = async <T>(file: string): Promise<T> =>
     JSON.parse(await readFile(join(stored, file), 'utf8')) as T;

@@ -3,11 +3,9 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { openFleetLinks, type FleetLinks } from '../support/fleet-links.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
-import { hasCommit, releasedProgram } from '../support/released.ts';
+import { releasedProgram } from '../support/released.ts';
 
-// Release 0.8 does not pace what it sends, and ignores a neighbour that fetches for it. So nothing is claimed of the bytes that
-// cross: test/sim/regions/narrow-link.test.ts does that for one release.
-const commit = '0d4cca37';
+// Nothing is claimed of the bytes that cross: test/sim/regions/narrow-link.test.ts does that for one release.
 
 const places = ['eu', 'us', 'us', 'us'].map((region, at) => ({ name: `g${at + 1}`, region }));
 
@@ -18,17 +16,17 @@ afterEach(async () => {
   await links?.close();
 }, 60_000);
 
-(hasCommit(commit) ? describe : describe.skip)('over a narrow link, beside release 0.8', () => {
+describe('over a narrow link, beside the last release', () => {
   test.each([
     ['the writer', ['g1']],
     ['a receiver and the newcomer', ['g2', 'g4']],
   ])(
-    'an import, the backlog of a cut and a new gateway all end in equal copies, if 0.8 runs at %s',
+    'an import, the backlog of a cut and a new gateway all end in equal copies, if it runs at %s',
     async (_, old) => {
       const programOf = (name: string): readonly string[] =>
-        old.includes(name) ? releasedProgram(commit) : gatewayCommand();
+        old.includes(name) ? releasedProgram() : gatewayCommand();
       // A first build would hold up the links, which run in this process.
-      releasedProgram(commit);
+      releasedProgram();
       links = await openFleetLinks(places, {
         delayMs: (from, to) => (from === to ? 0 : 40),
         megabitsPerSecond: (from, to) => (from === to ? 1000 : 4),

@@ -1,7 +1,8 @@
-import { cpSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import { releases } from '../support/released.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { upgradeData } from '../../daemon/gateway/upgrade-data.ts';
@@ -17,12 +18,9 @@ function founded(): { readonly gateway: Gateway; readonly store: SqliteStore } {
   return { gateway: new Gateway('a', store).found(), store };
 }
 
-const released = import.meta.dirname;
-const commits = readdirSync(released).filter((name) => !name.includes('.'));
-
-test.each(commits)('no replicated register of %s is rewritten', (commit) => {
+test.each(releases)('no replicated register of %s is rewritten', (commit) => {
   const place = mkdtempSync(join(tmpdir(), 'grapevine-test-upgrade-'));
-  cpSync(join(released, commit, 'eu'), place, { recursive: true });
+  cpSync(join(import.meta.dirname, commit, 'eu'), place, { recursive: true });
   const store = new SqliteStore({ file: join(place, 'grapevine.db') });
   try {
     const replicated = (): readonly object[] =>

@@ -22,7 +22,7 @@ class World {
   readonly other: SimGateway;
   readonly away: SimGateway;
   readonly gone: SimGateway;
-  /** Gateways that take no step of a removal, like those of earlier releases. */
+  /** Gateways that take no step of a removal. */
   readonly idle = new Set<SimGateway>();
 
   constructor(seed = '1', loss = 0) {

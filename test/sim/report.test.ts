@@ -50,7 +50,7 @@ test('probes go from server to server as a client does, and their failures close
     expect(await site.ask('report')).toMatchObject({ coverage: { writes: 0 } });
     expect(fleet.migration.source.ask('GET', '/v1/kv/_gw/probe/?keys')).not.toContain('probe');
 
-    // The servers no longer tell each other of writes and indexes, as those of an earlier release do not.
+    // The servers no longer tell each other of writes and indexes.
     for (const { process } of fleet.gateways) {
       const serve = must(process.services.migration);
       process.services.migration = (body, from) =>

@@ -58,18 +58,17 @@ export class Installation {
   /** By their names in /var/cache of each machine. */
   readonly #files: Record<string, string> = {};
 
-  /** `release`: the commit whose package the machines get in place of this one's. */
-  constructor(installer: Installer, place: string, release?: string) {
+  /** `hasLastRelease`: the machines get its package in place of this checkout's. */
+  constructor(installer: Installer, place: string, hasLastRelease = false) {
     [this.#installer, this.#place] = [installer, place];
     layOut(join(place, 'tree'), arch, `dist/prebuilds/linux-${arch}.node`);
-    if (release === undefined) this.pack();
-    else packReleased(release, this.#package);
+    if (hasLastRelease) packReleased(this.#package);
+    else this.pack();
     this.#files['grapevine-1.deb'] = this.#package;
     if (installer.isPackage) this.#packConsul();
     else copyFileSync(consulBinary(), (this.#files['consul'] = join(place, 'consul')));
 
-    // Release 0.7 trusts no intermediate authority by itself.
-    const root = installer.certificates?.isIntermediate && !release ? new TestAuthority() : undefined;
+    const root = installer.certificates?.isIntermediate ? new TestAuthority() : undefined;
     this.#authority = new TestAuthority(root);
     root?.remove();
     this.caFile = join(place, 'consul-agent-ca.pem');

@@ -20,8 +20,8 @@ export interface Description {
   readonly servers: number;
   /** The region of each host. */
   readonly hosts: readonly Region[];
-  /** The commit whose package the machines begin with. */
-  readonly release?: string;
+  /** The site begins with the package of the last release. */
+  readonly hasLastRelease?: boolean;
   /** Whether the machines reach each other by real ssh. Each needs a network namespace for that. */
   readonly hasSsh?: boolean;
   /** The directory for the machines' journals. */
@@ -70,10 +70,10 @@ export class Site {
 
   /** The site closes the network. */
   constructor(description: Description, network: Network) {
-    const { installer, release, hasSsh, logs = 'tmp/journals' } = description;
+    const { installer, hasLastRelease, hasSsh, logs = 'tmp/journals' } = description;
     [this.#description, this.installer, this.network, this.logs] = [description, installer, network, logs];
     mkdirSync(logs, { recursive: true });
-    this.installation = new Installation(installer, this.place, release);
+    this.installation = new Installation(installer, this.place, hasLastRelease);
     this.#sshKey = hasSsh === true ? sshKeyIn(this.place) : undefined;
     if (installer.acl !== undefined) this.tokens.app = randomUUID();
     if (installer.acl === 'in files') this.tokens.root = randomUUID();

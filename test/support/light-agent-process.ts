@@ -4,6 +4,8 @@ import { gatewayCommand, startGateway } from './gateway-process.ts';
 export interface LightAgentOptions extends AgentOptions {
   /** Whether the start waits for an attachment, or only for the HTTP port. Default: true. */
   readonly attaches?: boolean;
+  /** The command line of `grapevine`, read at each start. Default: that of this checkout. */
+  readonly program?: () => readonly string[];
 }
 
 /** Starts a light agent in a process of its own. `gateways`: the URLs of their HTTP APIs. */
@@ -11,10 +13,10 @@ export function startLightAgent(
   gateways: readonly string[],
   options: LightAgentOptions = {},
 ): Promise<AgentProcess> {
-  const [command, ...before] = gatewayCommand();
+  const { program = gatewayCommand } = options;
   return startAgent(
     {
-      command,
+      command: 'env',
       namePrefix: 'host',
       startMsMax: 60_000,
       isServing: async (url, signal) => {
@@ -22,7 +24,7 @@ export function startLightAgent(
         await response?.arrayBuffer();
         return response !== undefined && (response.ok || options.attaches === false);
       },
-      args: (configFile) => [...before, 'agent', `-config-file=${configFile}`],
+      args: (configFile) => [...program(), 'agent', `-config-file=${configFile}`],
       config: ({ ports, dataDir, nodeName }) => ({
         node_name: nodeName,
         data_dir: dataDir,

@@ -4,24 +4,34 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { projectRoot } from './agent-process.ts';
 
-/** Whether the checkout has this commit. A shallow clone may not. */
-export function hasCommit(commit: string): boolean {
-  return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: projectRoot() }).status === 0;
-}
+/** Release 0.9, the only one beside which this one runs. */
+export const lastRelease = 'afca0fed';
+
+/** The releases whose stored data is in test/released, the oldest first. */
+export const releases = [
+  'de4e47c',
+  '64beaa3b',
+  'f88db4f2',
+  '3bf09e90',
+  '1aedc18e',
+  'eda9dbd6',
+  '93767d85',
+  '0d4cca37',
+  lastRelease,
+];
 
 /**
- * The command line that runs `grapevine` as of an earlier commit. That commit's own build makes the program, with the packages
- * that are installed at its first use. It is kept beside those packages, until `npm ci` removes it. `@aws-sdk/client-ec2`
- * is installed only for these builds: releases up to 0.6 import it.
+ * The command line that runs `grapevine` as of the last release. Its own build makes the program, with the packages
+ * that are installed at its first use. It is kept beside those packages, until `npm ci` removes it.
  */
-export function releasedProgram(commit: string): readonly string[] {
+export function releasedProgram(): readonly string[] {
   const cache = join(projectRoot(), 'node_modules/.cache/releases');
-  const release = join(cache, commit);
+  const release = join(cache, lastRelease);
   if (!existsSync(release)) {
     mkdirSync(cache, { recursive: true });
     const built = mkdtempSync(`${release}-`);
     try {
-      build(commit, built);
+      inBuilt((cwd) => execFileSync('cp', ['-R', 'dist', 'package.json', built], { cwd }));
       renameSync(built, release);
     } catch (error) {
       rmSync(built, { recursive: true });
@@ -32,27 +42,26 @@ export function releasedProgram(commit: string): readonly string[] {
   return [process.execPath, join(release, 'dist/bin/grapevine.js')];
 }
 
-/** Writes the .deb of an earlier commit, as that commit's own scripts pack it. */
-export function packReleased(commit: string, file: string): void {
+/** Writes the .deb of the last release, as its own scripts pack it. */
+export function packReleased(file: string): void {
   const script = `import { packNative } from './scripts/package/native.ts';
     import { layOut } from './scripts/package/tree.ts';
     layOut('tree', process.arch, 'dist/prebuilds/linux-' + process.arch + '.node');
     packNative('tree', process.arch, process.argv[1], { deb: { compression: 'none' } });`;
-  inBuilt(commit, (cwd) =>
+  inBuilt((cwd) =>
     execFileSync(process.execPath, ['--import=tsx', '--input-type=module', '-e', script, file], { cwd }),
   );
 }
 
-function build(commit: string, into: string): void {
-  // Release 0.1 reads its pages from `ui`.
-  inBuilt(commit, (cwd) => execFileSync('cp', ['-R', 'dist', 'ui', 'package.json', into], { cwd }));
-}
-
-function inBuilt(commit: string, work: (sources: string) => unknown): void {
+function inBuilt(work: (sources: string) => unknown): void {
   const root = projectRoot();
+  if (spawnSync('git', ['cat-file', '-e', `${lastRelease}^{commit}`], { cwd: root }).status !== 0)
+    throw new Error(
+      `this checkout lacks ${lastRelease}, the commit of the last release: run "git fetch --unshallow"`,
+    );
   const sources = mkdtempSync(join(tmpdir(), 'grapevine-test-release-'));
   try {
-    const archive = execFileSync('git', ['archive', commit], { cwd: root, maxBuffer: 2 ** 28 });
+    const archive = execFileSync('git', ['archive', lastRelease], { cwd: root, maxBuffer: 2 ** 28 });
     execFileSync('tar', ['x', '-C', sources], { input: archive });
     symlinkSync(join(root, 'node_modules'), join(sources, 'node_modules'));
     execFileSync('npm', ['run', 'build'], { cwd: sources, stdio: 'pipe' });

@@ -80,7 +80,7 @@ function contentProblem({ id, name, rules }: AclPolicy, heldName: string | undef
   if (name === '') return failure(500, 'Invalid Policy: no Name is set');
   const invalid = (why: string): Reply => failure(500, `Invalid Policy: invalid Name. ${why}`);
   if (name.length > 128) return invalid('Length must be greater than 0 and less than 128');
-  // A policy that an earlier release stored under such a name can still be updated.
+  // A policy that has such a name in the data of an old release can still be updated.
   if (name !== heldName && /^(?:builtin)?\//.test(name))
     return invalid("Names cannot be prefixed with '/' or 'builtin/'");
   if (!/^[\w-]+\/?[\w-]*$/.test(name)) {

@@ -42,14 +42,8 @@ export function openFleetUsage(
     const replies = repliesOf(await askAll(gateway, liveGateways(gateway), calls.usage, null));
     const told = [...replies].map(([name, usage]): GatewayUsage => ({ gateway: name, ...usage }));
     const notes = members
-      .filter(
-        ({ nodeName }) =>
-          !replies.has(nodeName) || (replies.get(nodeName)?.displaced === undefined && !isMigrating(context)),
-      )
-      .map(
-        ({ nodeName }) =>
-          `The clients of gateway ${nodeName} are missing: it is down, or of an earlier release.`,
-      );
+      .filter(({ nodeName }) => !replies.has(nodeName))
+      .map(({ nodeName }) => `The clients of gateway ${nodeName} are missing: it did not respond.`);
     const groups = [...readGroups(gateway.view).values()].filter(({ heirId }) => heirId === undefined);
     const names = new Map([
       ...members.map(({ nodeId, nodeName }) => [nodeId, nodeName] as const),
@@ -62,7 +56,7 @@ export function openFleetUsage(
       ...members.filter(({ alive }) => alive).map(({ nodeName, region }) => [nodeName, region] as const),
       ...groups.map(({ name, region }) => [name, region] as const),
     ]);
-    const hosts = [...replies.values()].flatMap(({ displaced = [] }) => displaced);
+    const hosts = [...replies.values()].flatMap(({ displaced }) => displaced);
     const placeOf = placesOf(gateway.view, must(routeContext()).agent.fleet, farNodes(hosts));
     function* placed(): Iterable<PlacedLock> {
       for (const lock of heldLocks(gateway.view))
@@ -89,12 +83,6 @@ export function openFleetUsage(
       notes: [...notes, ...summary.notes],
     });
   };
-}
-
-/** A gateway of release 0.7 counts only keys that are being migrated. */
-function isMigrating({ phases }: PartContext): boolean {
-  const rules = phases.rules.filter(({ of, prefix }) => of === 'kv' && prefix !== rehearsalPrefix);
-  return rules.length > 0 && rules.every(({ phase }) => phase !== 'final');
 }
 
 const hostsNamedMax = 20;

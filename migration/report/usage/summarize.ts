@@ -14,8 +14,8 @@ export interface GatewayUsage extends Usage {
   readonly gateway: string;
   /** The start of its process. */
   readonly sinceMs: number;
-  /** When it began to count, which may be before a restart. Release 0.8 does not tell. */
-  readonly countedSinceMs?: number | undefined;
+  /** When it began to count, which may be before a restart. */
+  readonly countedSinceMs: number;
 }
 
 export interface FleetFacts {
@@ -72,7 +72,7 @@ export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts)
   const suggested = [...present, ...zones];
   const ownerRegion = (prefix: string): string => regionOf(ownerOf(suggested, prefix));
   const tied = tiedGroups(seen, known);
-  const sinceMs = Math.min(...told.map((each) => each.countedSinceMs ?? each.sinceMs));
+  const sinceMs = Math.min(...told.map((each) => each.countedSinceMs));
   const all = writesOf(written);
   const localShare = (owners: readonly Ownership[]): number =>
     all === 0

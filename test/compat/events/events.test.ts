@@ -115,7 +115,7 @@ describe('the event log', () => {
     expect(log.list().map(({ lTime }) => lTime)).toEqual([101]);
   });
 
-  test("an event that a gateway of 0.7 has sent is Consul's once Consul lists it", () => {
+  test("an event that another gateway has sent without its origin is Consul's once Consul lists it", () => {
     const log = new EventLog({ here: () => place, onChange: () => undefined });
     const sent = event({ lTime: 5 });
     log.receive(sent);

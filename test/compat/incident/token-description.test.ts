@@ -42,7 +42,7 @@ test('the history shows the description of a deleted token, and only to a reader
   }
 });
 
-test('the description reaches other gateways, and those of 0.7 read the rest of the author', () => {
+test('the description reaches other gateways, after the other fields of the author', () => {
   const old = { token: 't', host: 'h', address: 'a' };
   const of07 = struct<typeof old>({ token: text(128), host: text(128), address: text(128) });
   const bytes = toBytes(author, { ...old, description: 'job' });

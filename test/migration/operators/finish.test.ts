@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from '@jest/globals';
+import { lastRelease } from '../../support/released.ts';
 import { sessionsProblem } from '../../../migration/operators/finish.ts';
 import type { GatewayStatus, StatusBody } from '../../../migration/status.ts';
 
@@ -15,12 +16,9 @@ test('finish does not take a missing count of sessions for 0, unless the gateway
   expect(problemOf({ ...status, hasSource: false })).toBeUndefined();
 });
 
-test.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85', '0d4cca37'])(
-  'finish finds the count in the status of release %s',
-  (release) => {
-    const { gateways } = JSON.parse(
-      readFileSync(`test/released/${release}/migration-status.json`, 'utf8'),
-    ) as StatusBody;
-    expect(gateways.map(sessionsProblem)).toEqual([undefined, undefined]);
-  },
-);
+test.each([lastRelease])('finish finds the count in the status of release %s', (release) => {
+  const { gateways } = JSON.parse(
+    readFileSync(`test/released/${release}/migration-status.json`, 'utf8'),
+  ) as StatusBody;
+  expect(gateways.map(sessionsProblem)).toEqual([undefined, undefined]);
+});

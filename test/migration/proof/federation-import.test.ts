@@ -1,13 +1,12 @@
 import { generateKeyPairSync, sign } from 'node:crypto';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, newKey, type FleetGateway } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
-import { hasCommit, releasedProgram } from '../../support/released.ts';
+import { releasedProgram } from '../../support/released.ts';
 import { runCommand } from '../../support/agent-process.ts';
 
-const release06 = 'eda9dbd6';
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const short = [
   ...[
@@ -39,12 +38,10 @@ interface Datacenter {
   readonly gateway: FleetGateway;
 }
 
-(hasCommit(release06) ? describeRealConsul : describe.skip)("the import of a federation's ACLs", () => {
+describeRealConsul("the import of a federation's ACLs", () => {
   const ends: (() => unknown)[] = [];
   let one: Datacenter;
   let two: Datacenter;
-  const finish = ({ gateway, consul }: Datacenter, ...flags: string[]) =>
-    gateway.cli('migrate', 'finish', '-yes', `-from=${consul.url}`, `-token=${root}`, ...flags);
   const importAcls = ({ gateway, consul }: Datacenter, ...flags: string[]) => {
     const [program, ...first] = gatewayCommand();
     const sides = [`-from=${consul.url}`, `-to=${gateway.agent.url}`, `-token=${root}`];
@@ -77,7 +74,7 @@ interface Datacenter {
         datacenter,
         namePrefix: `${datacenter}-g`,
         encrypt,
-        ...(primary && { program: releasedProgram(release06) }),
+        ...(primary && { program: releasedProgram() }),
         config: {
           primary_datacenter: 'dc1',
           acl: { ...acl, tokens: { default: root } },
@@ -101,14 +98,11 @@ interface Datacenter {
     for (const end of ends.toReversed()) await end();
   }, 120_000);
 
-  test('stops at a secondary of 0.6, with a gate that can be skipped', async () => {
-    expect(await finish(one)).toMatchObject({
-      code: 1,
-      stderr: expect.stringMatching(/dc2 \(its gateways run 0\.6.*-skip no-other-datacenters/),
-    });
-    expect(await importAcls(one, '-dry-run', '-skip=no-other-datacenters')).toMatchObject({
+  test('is confirmed by a secondary of the last release', async () => {
+    await untilJoined();
+    expect(await importAcls(one, '-dry-run')).toMatchObject({
       code: 0,
-      stderr: expect.stringContaining('no-other-datacenters (skipped): dc2'),
+      stderr: expect.not.stringContaining('skipped'),
     });
   });
 
@@ -142,6 +136,7 @@ interface Datacenter {
       status: 409,
       text: expect.stringContaining('dc2 ('),
     });
+    expect((await importAcls(one)).stderr).toMatch(/dc2 \(.*-skip no-other-datacenters/);
     expect((await importAcls(one, '-skip=no-other-datacenters')).stdout).toContain('Imported');
     await two.gateway.restart();
     await untilJoined();

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import { releases } from '../../support/released.ts';
 import { buildReport } from '../../../migration/report/build.ts';
 import { rateOf } from '../../../migration/report/counts.ts';
 import { decisionOf, verdictWord } from '../../../migration/report/decision.ts';
@@ -140,23 +141,20 @@ test.each<
   expect(comparison).toMatchObject({ result: 'unknown', exitCode: 4 });
 });
 
-test.each(['de4e47c', '64beaa3b', 'f88db4f2', '3bf09e90', '1aedc18e', 'eda9dbd6', '93767d85', '0d4cca37'])(
-  'a report of %s is shown, and compares with one of today in both orders',
-  (release) => {
-    const read = parseReport(
-      readFileSync(join(projectRoot(), 'test/released', release, 'report.json'), 'utf8'),
-    );
-    if (!read.ok) throw new Error(read.error);
-    const old = read.value;
-    expect(reportText(old)).toContain('What clients would notice');
-    const late = report('late', {}, { bypassWrites: 44 + 3 * (old.operations?.bypassWrites ?? 0) });
-    const compared = (a: Report, b: Report): string =>
-      comparisonHeadline(compareReports(a, b, defaultThresholds, { force: true }));
-    expect(compared(old, late)).toMatch(/^WORSE/);
-    expect(compared(late, old)).not.toMatch(/^(SAME|BETTER)/);
-    expect(compared(old, old)).toMatch(/^SAME/);
-  },
-);
+test.each(releases)('a report of %s is shown, and compares with one of today in both orders', (release) => {
+  const read = parseReport(
+    readFileSync(join(projectRoot(), 'test/released', release, 'report.json'), 'utf8'),
+  );
+  if (!read.ok) throw new Error(read.error);
+  const old = read.value;
+  expect(reportText(old)).toContain('What clients would notice');
+  const late = report('late', {}, { bypassWrites: 44 + 3 * (old.operations?.bypassWrites ?? 0) });
+  const compared = (a: Report, b: Report): string =>
+    comparisonHeadline(compareReports(a, b, defaultThresholds, { force: true }));
+  expect(compared(old, late)).toMatch(/^WORSE/);
+  expect(compared(late, old)).not.toMatch(/^(SAME|BETTER)/);
+  expect(compared(old, old)).toMatch(/^SAME/);
+});
 
 test('paused replication refuses local-reads', () => {
   const paused = report('paused', {}, { copyTroubles: ['kv "": replication is paused (maintenance)'] });

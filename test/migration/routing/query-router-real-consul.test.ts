@@ -48,7 +48,7 @@ describeRealConsul('prepared queries of a gateway that migrates from a real Cons
     return shown(found);
   };
 
-  test('are taken over where an earlier release left them at the source at the cutover', async () => {
+  test('are taken over where a stored cutover has left them at Consul', async () => {
     const left = await create('left');
     phase('cutover');
     expect(JSON.parse(await order('GET', `/v1/query/${left}`))).toMatchObject([{ Name: 'left' }]);

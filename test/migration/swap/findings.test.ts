@@ -135,7 +135,15 @@ test.each([
   expect(joinFindings(config).map(({ level }) => level)).toEqual(levels);
 });
 
-const nothingAtConsul = { isAgentAlive: true, sessions: [], missingRights: [], services: [], checks: {} };
+const nothingAtConsul = {
+  isAgentAlive: true,
+  sessions: [],
+  missingRights: [],
+  services: [],
+  checks: {},
+  readsEvents: false,
+  keeping: { nodeId: '', problems: [] },
+};
 const factsOf = (node: string, consul: Partial<HostFacts['consul']> = {}): HostFacts => ({
   node,
   phase: 'mirror',
@@ -169,7 +177,7 @@ test.each([
   ['no session', factsOf('h', { lightSessions: [] }), [], []],
   ['a session without a lock', factsOf('h', { lightSessions: ['s'] }), [holder(0)], ['note']],
   ['a session that no token may see', factsOf('h', { lightSessions: ['s'] }), [], ['loses']],
-  ['a lock, at a gateway of 0.5', factsOf('h'), [holder(1)], ['loses']],
+  ['a lock, while Consul does not tell the sessions', factsOf('h'), [holder(1)], ['loses']],
   ['no gateway', undefined, [], ['note']],
 ])(
   'an undo is refused only for a session that holds a lock or may hold one: %s',

@@ -4,33 +4,28 @@ import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../migration/in-place/machine-clients.ts';
 import { eventually } from '../../support/reference/fleet.ts';
 import { commandsIn } from '../../support/printed-commands.ts';
-import { sampleOf } from '../../support/seed.ts';
 import { onLoopback } from '../../site/networks.ts';
 import { Operator } from '../../site/operator.ts';
 import { securePackage } from '../../site/packaged.ts';
 import { Site } from '../../site/site.ts';
 import { describeUnderSystemd, inSteps } from '../../site/under-systemd.ts';
 
-const commits = { '0.7': '93767d85', '0.8': '0d4cca37' };
+// The last release begins a migration in place under systemd. The playbook then upgrades one machine at a time.
+for (const isFinished of [false, true])
+  describeUnderSystemd(
+    `a site that the last release has ${isFinished ? 'finished' : 'swapped'}`,
+    'is upgraded while its clients run',
+    () => steps(isFinished),
+  );
 
-// An earlier release begins a migration in place under systemd. The playbook then upgrades one machine at a time. For 0.7 the seed
-// chooses whether that happens before or after `finish`.
-for (const release of ['0.7', '0.8'] as const)
-  for (const isFinished of sampleOf([false, true], release === '0.8' ? 2 : 1))
-    describeUnderSystemd(
-      `a site that ${release} has ${isFinished ? 'finished' : 'swapped'}`,
-      'is upgraded while its clients run',
-      () => steps(release, isFinished),
-    );
-
-function steps(release: keyof typeof commits, isFinished: boolean): void {
+function steps(isFinished: boolean): void {
   let site: Site;
   let operator: Operator;
   let clients: readonly MachineClients[] = [];
   let printed: readonly string[];
   const step = inSteps(
     async () => {
-      const ofRelease = { release: commits[release], logs: `tmp/journals/from-${release}` };
+      const ofRelease = { hasLastRelease: true, logs: 'tmp/journals/upgrade' };
       site = new Site(
         { installer: securePackage, servers: 3, hosts: ['eu'], ...ofRelease },
         await onLoopback(),
@@ -54,16 +49,15 @@ function steps(release: keyof typeof commits, isFinished: boolean): void {
       expect([await each.holdsLock(api), await each.lostWrites(api)]).toEqual([true, []]);
   }
 
-  /** The file of 0.7 has no key for the ten minutes after a direct write, so a new report ends them. */
+  /** A new report ends the ten minutes after a direct write. */
   async function finish(): Promise<void> {
     await operator.typeAsIs('grapevine migrate report -restart -reason swapped');
     await operator.type(must(printed.at(-2)));
     for (const line of commandsIn(await operator.type(must(printed.at(-1)))))
-      if (line.includes('grapevine-consul') || (release === '0.8' && isFinished))
-        await operator.typeAsIs(line);
+      if (line.includes('grapevine-consul') || isFinished) await operator.typeAsIs(line);
   }
 
-  step(`${release} leads the migration so far`, async () => {
+  step('the last release leads the migration so far', async () => {
     const said = await operator.typeAsIs('grapevine migrate init');
     printed = commandsIn(said);
     const setting = /first set "(.*)" in the files of each server/.exec(said)?.[1];
@@ -77,7 +71,7 @@ function steps(release: keyof typeof commits, isFinished: boolean): void {
   step('the playbook upgrades one server at a time, which costs no write and no lock', async () => {
     const versions = (): Promise<readonly string[]> =>
       Promise.all(site.all.map(({ system }) => system.run('dpkg-query -W grapevine')));
-    expect(new Set(await versions())).toEqual(new Set([`grapevine\t${release}.0`]));
+    expect(new Set(await versions())).toEqual(new Set(['grapevine\t0.9.0']));
     site.installation.pack('99.0.0');
     let [isOver, downMax] = [false, 0];
     const watching = (async () => {

@@ -40,7 +40,7 @@ export interface FleetOptions {
   readonly site?: Site;
   /** Is called for each machine before its first start. */
   readonly prepare?: (machine: Machine, authority: TestAuthority, servers: readonly Machine[]) => void;
-  /** Runs in place of this tree's `grapevine`, such as an earlier release. */
+  /** Runs in place of this tree's `grapevine`, such as the last release. */
   readonly program?: () => readonly string[];
 }
 

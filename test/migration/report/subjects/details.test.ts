@@ -236,7 +236,7 @@ test('what release 0.6 did not count is not compared, and the diff says so', () 
   for (const comparison of [diff(old, b), diff(b, old)])
     expect(comparison).toMatchObject({
       result: 'same',
-      listed: [expect.stringContaining('release 0.6 does not count')],
+      listed: [expect.stringContaining('release 0.6 did not count')],
     });
 });
 

@@ -66,7 +66,12 @@ class Workload {
   }
 
   summary(present: readonly Ownership[] = root, nowMs = 60_000) {
-    const told = [...this.counts].map(([gateway, counts]) => ({ gateway, sinceMs: 0, ...counts.usage() }));
+    const told = [...this.counts].map(([gateway, counts]) => ({
+      gateway,
+      sinceMs: 0,
+      countedSinceMs: 0,
+      ...counts.usage(),
+    }));
     return summarizeUsage(told, {
       present,
       regions,

@@ -1,27 +1,18 @@
-import { afterEach, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { StatusBody } from '../../migration/status.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { FleetClient } from '../support/fleet-client.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
 import { gatewayCommand } from '../support/gateway-process.ts';
 import { startLightAgent } from '../support/light-agent-process.ts';
-import { hasCommit, releasedProgram } from '../support/released.ts';
+import { releasedProgram } from '../support/released.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 
-interface Release {
-  /** Whether it supports hosts that have their own name at Consul. */
-  readonly keepsNodes: boolean;
-}
+const root = '11111111-aaaa-bbbb-cccc-222222222222';
+// With ACLs, the last release needs all the flags of src/kernel/last-release.ts.
+const acl = { enabled: true, default_policy: 'deny' };
 
-/** Defines the tests of a migration by a gateway of this commit and one of today. A shallow clone lacks the commit. */
-export function describeMixedMigration(commit: string, release: Release): void {
-  const describeMigration = hasCommit(commit) ? describeRealConsul : describe.skip;
-  describeMigration(`a fleet with a gateway of ${commit} and one of today`, () =>
-    mixedMigration(commit, release),
-  );
-}
-
-function mixedMigration(commit: string, release: Release): void {
+describeRealConsul('a fleet with a gateway of the last release and one of today', () => {
   const base = '/v1/grapevine/migration';
   let old: readonly string[];
   let consul: RealConsul;
@@ -29,7 +20,7 @@ function mixedMigration(commit: string, release: Release): void {
   let fleet: FleetProcess;
 
   beforeAll(() => {
-    old = releasedProgram(commit);
+    old = releasedProgram();
   });
   afterEach(async () => {
     source?.close();
@@ -67,9 +58,14 @@ function mixedMigration(commit: string, release: Release): void {
     'migrates keys, a held lock and the catalog, and rolls back, led by the %s one',
     async (leader) => {
       const [first, second] = leader === 'old' ? [old, gatewayCommand()] : [gatewayCommand(), old];
-      consul = await startRealConsul();
-      source = new FleetClient(consul.url);
-      const config = { migration: { source: consul.url, limits: { lag: '30s', hold: '10s' } } };
+      consul = await startRealConsul({
+        config: { acl: { ...acl, tokens: { master: root, default: root } } },
+      });
+      source = new FleetClient(consul.url, { token: root });
+      const config = {
+        acl: { ...acl, tokens: { default: root } },
+        migration: { source: consul.url, token: root, limits: { lag: '30s', hold: '10s' } },
+      };
       fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'], program: first, config });
       const g2 = await fleet.add({ name: 'g2', region: 'eu', program: second });
       await fleet.untilTogether();
@@ -89,26 +85,22 @@ function mixedMigration(commit: string, release: Release): void {
         }
       }
       expect((await source.key('lock'))?.session).toBe(session);
-      // Before 0.6, a gateway would register a host that has its own name a second time.
-      const today = fleet.gateway(leader === 'old' ? 'g2' : 'g1');
-      expect(await today.json(`${base}/host`, { node: 'host' })).toMatchObject({
-        consul: {
-          keeping: {
-            problems: release.keepsNodes
-              ? []
-              : [expect.stringMatching(/not all gateways confirm.*upgrade g[12]/)],
-          },
-        },
-      });
-      const host = await startLightAgent([today.agent.url], { config: { services: [{ name: 'light' }] } });
-      await source
-        .untilAnswer('/v1/catalog/service/light', ({ text }) =>
-          text.includes(`"${release.keepsNodes ? '' : 'grapevine-'}host`),
-        )
-        .finally(() => host.stop());
+      for (const [nth, { agent }] of fleet.gateways.entries()) {
+        expect(await fleet.gateway(agent.nodeName).json(`${base}/host`, { node: 'host' })).toMatchObject({
+          consul: { keeping: { problems: [] } },
+        });
+        // A light agent of the other release gets its own name at Consul.
+        const host = await startLightAgent([agent.url], {
+          program: () => (nth === 0 ? second : first),
+          config: { acl: { ...acl, tokens: { default: root } }, services: [{ name: `light-${nth}` }] },
+        });
+        await source
+          .untilAnswer(`/v1/catalog/service/light-${nth}`, ({ text }) => text.includes('"host'))
+          .finally(() => host.stop());
+      }
       for (const reader of [source, ...fleet.gateways])
         expect((await reader.keys('step-')).size).toBe(2 * phases.length);
     },
     240_000,
   );
-}
+});
