@@ -14,7 +14,6 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     regions: 'scripts/sim-regions.ts',
   },
   chaos: {
-    '': 'scripts/chaos.ts',
     migration: 'scripts/migration-chaos.ts',
     'hasty-operator': 'bench/drills/hasty/run.ts',
     endurance: 'scripts/endurance.ts',
@@ -41,7 +40,8 @@ const name = args[0] === undefined || args[0].startsWith('-') ? '' : (args.shift
 const names = Object.keys(choices).filter(Boolean).join(', ');
 const file = choices[name];
 if (file === undefined) {
-  console.error(`"npm run ${script}" has no program "${name}". There are: ${names}.`);
+  const lacks = name === '' ? 'needs the name of a program' : `has no program "${name}"`;
+  console.error(`"npm run ${script}" ${lacks}. There are: ${names}.`);
   process.exit(2);
 }
 if (name === '' && args.includes('--help')) {

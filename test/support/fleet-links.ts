@@ -1,13 +1,11 @@
 import { type Links, openLinks } from './link-relay.ts';
 import { type PortBlock, takePortBlock } from './port-block.ts';
 
-/** What links between gateways are like: times and shares by the names of their regions. */
+/** What links between gateways are like: delays and rates by the names of their regions. */
 export interface FleetLinksPlan {
   readonly delayMs: (fromRegion: string, toRegion: string) => number;
-  readonly lossShare?: (fromRegion: string, toRegion: string) => number;
   /** Of each pair of gateways. */
   readonly megabitsPerSecond?: (fromRegion: string, toRegion: string) => number;
-  readonly random?: () => number;
 }
 
 interface Place {
@@ -54,7 +52,7 @@ async function open(places: readonly Place[], plan: FleetLinksPlan, block: PortB
   const regionOf = (name: string): string => places[indexOf(name) - 1]?.region ?? '';
   const bindAddress = (name: string): string => `${net}.${indexOf(name)}`;
   const advertiseAddress = (name: string): string => `${net}.${indexOf(name) + 100}`;
-  const { delayMs, lossShare, megabitsPerSecond, random } = plan;
+  const { delayMs, megabitsPerSecond } = plan;
   const links = await openLinks({
     nodes: places.map(({ name }) => ({
       name,
@@ -63,13 +61,9 @@ async function open(places: readonly Place[], plan: FleetLinksPlan, block: PortB
       ports: [serfLanPort, serfWanPort],
     })),
     delayMs: (from, to) => delayMs(regionOf(from), regionOf(to)),
-    ...(lossShare === undefined
-      ? {}
-      : { lossShare: (from: string, to: string) => lossShare(regionOf(from), regionOf(to)) }),
     ...(megabitsPerSecond && {
       megabitsPerSecond: (from: string, to: string) => megabitsPerSecond(regionOf(from), regionOf(to)),
     }),
-    ...(random === undefined ? {} : { random }),
   });
   const names = places.map(({ name }) => name);
   return {

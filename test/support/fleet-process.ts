@@ -101,7 +101,6 @@ export class FleetGateway extends FleetClient {
   /** Starts it (again), and waits until it serves. */
   async restart(options: RestartOptions = {}): Promise<void> {
     this.#paused = false;
-    this.wrapper.fileKibMax = options.fileKibMax;
     this.wrapper.retryJoin = options.retryJoin ?? true;
     this.wrapper.program = options.program ?? this.wrapper.program;
     await this.agent.restart();
@@ -151,14 +150,11 @@ export class FleetGateway extends FleetClient {
 
 /** What a gateway runs under; read at each start. */
 interface Wrapper {
-  fileKibMax: number | undefined;
   retryJoin: boolean;
   program: readonly string[];
 }
 
 export interface RestartOptions {
-  /** No file of it grows beyond that many KiB. */
-  readonly fileKibMax?: number;
   /** False: nobody tells it whom to join. */
   readonly retryJoin?: boolean;
   /** From now on it runs this program, as after an upgrade. */
@@ -253,7 +249,7 @@ export class FleetProcess {
   /** Starts one more, and waits until it serves; by default it joins the first one. */
   async add(plan: GatewayPlan): Promise<FleetGateway> {
     const program = plan.program ?? this.#plan.program ?? gatewayCommand();
-    const wrapper: Wrapper = { fileKibMax: undefined, retryJoin: true, program };
+    const wrapper: Wrapper = { retryJoin: true, program };
     const { isGroup, regions } = this.#plan;
     const joinsOf = (some: readonly FleetGateway[]): readonly string[] =>
       some.map(({ name }) => `-retry-join=${this.endpoint(name)}`);
@@ -271,7 +267,7 @@ export class FleetProcess {
         args: (configFile) => [
           '-c',
           // As the same process, so that signals to it are signals to the gateway.
-          wrapper.fileKibMax === undefined ? 'exec "$@"' : `ulimit -f ${wrapper.fileKibMax}; exec "$@"`,
+          'exec "$@"',
           'gateway',
           ...wrapper.program,
           'agent',
