@@ -20,9 +20,9 @@ if (process.env.npm_lifecycle_event === 'test')
 const shared = {
   testEnvironment: '<rootDir>/test/support/environment.js',
   setupFiles: ['<rootDir>/test/support/property-seed.ts'],
-  // Tests run as CommonJS. d3 has such files for who asks for this condition, cookie and jose are transformed.
+  // Tests run as CommonJS. d3 has such files for who asks for this condition, packages that are only ES modules are transformed.
   testEnvironmentOptions: { customExportConditions: ['umd', 'node', 'node-addons'] },
-  transformIgnorePatterns: ['/node_modules/(?!(.+/node_modules/)?(cookie|jose)/)'],
+  transformIgnorePatterns: ['/node_modules/(?!(.+/node_modules/)?(@exodus/bytes|cookie|jose|leven|p-map)/)'],
   transform: {
     '^.+\\.[jt]s$': [
       '@swc/jest',

@@ -10,6 +10,7 @@ import { during, exitCodeOf } from '../../compat/client/failure.ts';
 import { calledAsConsul } from '../../compat/client/program-name.ts';
 import { terminalText } from '../../compat/text/format.ts';
 import { columns, roundTrip } from '../../compat/text/table.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 /** One of `/v1/agent/members`. */
 export interface Member {
@@ -152,8 +153,7 @@ function detailedRow(member: Member): readonly string[] {
 }
 
 function addressOf(member: Member): string {
-  const host = member.Addr.includes(':') ? `[${member.Addr}]` : member.Addr;
-  return `${host}:${member.Port}`;
+  return joinHostPort(member.Addr, member.Port);
 }
 
 function partitionOf(member: Member): string {

@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import type { AclSettings } from './acl-settings.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
@@ -38,7 +39,7 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
   readonly store: Omit<TokenStore, 'token'> & {
     token(secret: string): Promise<TokenRecord | Resolution | null>;
   };
-  /** Distinct tokens in memory at most; the one that was resolved first goes first. Default: 50,000. */
+  /** Distinct tokens in memory at most; the least recently used one is dropped first. Default: 50,000. */
   readonly tokensMax?: number;
   /** Monotonic milliseconds, for ages. */
   readonly monoMs: () => number;
@@ -64,8 +65,8 @@ const unknownMs = 1000;
 const patienceMs = 5000;
 
 const defaultTokensMax = 50_000;
-/** Distinct policies, and as many roles. The one that was read first goes first. */
-const lastingMax = 50_000;
+/** Distinct policies, and as many roles. With `max`, the cache would allocate all of its room at once. */
+const lastingLimit = { maxSize: 50_000, sizeCalculation: () => 1 };
 
 const notFound: Resolution = { kind: 'refused', message: 'ACL not found' };
 
@@ -76,20 +77,21 @@ const notFound: Resolution = { kind: 'refused', message: 'ACL not found' };
  */
 export class TokenCache {
   readonly #options: TokenCacheOptions;
-  readonly #tokens = new Map<string, Resolved>();
+  readonly #tokens: LRUCache<string, Resolved>;
   readonly #asked = new Map<string, Promise<Resolution>>();
   readonly #newTokens: NewTokens;
   /** For each look-up under way, the IDs that have changed since it began. */
   readonly #changesMeanwhile = new Set<Set<string>>();
   readonly #policies: Lasting<PolicyRecord | null>;
   /** By the id of the policy, as it was read last. */
-  readonly #warnings = new Map<string, PolicyWarning>();
+  readonly #warnings = new LRUCache<string, PolicyWarning>(lastingLimit);
   readonly #roles: Lasting<Grants | null>;
   /** The store did not answer the last question in time. Nobody waits for it who has rights to go on with. */
   #isSilent = false;
 
   constructor(options: TokenCacheOptions) {
     this.#options = options;
+    this.#tokens = new LRUCache({ maxSize: options.tokensMax ?? defaultTokensMax, sizeCalculation: () => 1 });
     const { store, policyTtlMs, roleTtlMs, monoMs } = options;
     this.#newTokens = new NewTokens((secret) => this.#ask(secret), options.sleep);
     this.#policies = new Lasting((id) => this.#readPolicy(id), policyTtlMs, monoMs);
@@ -114,11 +116,12 @@ export class TokenCache {
     this.#policies.expire(id);
     this.#roles.expire(id);
     for (const changes of this.#changesMeanwhile) changes.add(id);
-    for (const [key, held] of this.#tokens) if (held.madeOf?.includes(id) === true) this.#tokens.delete(key);
+    for (const [key, held] of [...this.#tokens])
+      if (held.madeOf?.includes(id) === true) this.#tokens.delete(key);
   }
 
   policyWarnings(): readonly PolicyWarning[] {
-    return [...this.#warnings.values()];
+    return [...this.#warnings.values()].toReversed();
   }
 
   async #readPolicy(id: string): Promise<PolicyRecord | null> {
@@ -126,7 +129,7 @@ export class TokenCache {
     const warning =
       policy === null ? undefined : policyWarning({ name: policy.name ?? id, rules: policy.rules });
     if (warning === undefined) this.#warnings.delete(id);
-    else keepNewest(this.#warnings, id, warning, lastingMax);
+    else this.#warnings.set(id, warning);
     return policy;
   }
 
@@ -229,22 +232,13 @@ export class TokenCache {
   }
 
   #keep(secret: string, resolved: Resolved): void {
-    keepNewest(this.#tokens, flat(keyOf(secret)), resolved, this.#options.tokensMax ?? defaultTokensMax);
+    this.#tokens.set(flat(keyOf(secret)), resolved);
   }
 }
 
 /** Anybody can send a token as long as the headers may be, so a long one is kept by its digest. Secrets are UUIDs. */
 function keyOf(secret: string): string {
   return secret.length < 64 ? secret : createHash('sha256').update(secret).digest('hex');
-}
-
-/** Sets an entry as the newest of a map, and drops the oldest beyond `max`. */
-function keepNewest<T>(map: Map<string, T>, key: string, value: T, max: number): void {
-  map.delete(key);
-  map.set(key, value);
-  if (map.size <= max) return;
-  const [oldest] = map.keys();
-  if (oldest !== undefined) map.delete(oldest);
 }
 
 interface Dated<T> {
@@ -257,7 +251,7 @@ class Lasting<T> {
   readonly #read: (id: string) => Promise<T>;
   readonly #ttlMs: number;
   readonly #monoMs: () => number;
-  readonly #held = new Map<string, Dated<T>>();
+  readonly #held = new LRUCache<string, Dated<T>>(lastingLimit);
   /** A thousand tokens that arrive together may all link to one policy. */
   readonly #reading = new Map<string, Promise<Dated<T>>>();
 
@@ -282,7 +276,7 @@ class Lasting<T> {
     this.#reading.set(id, reading);
     try {
       const read = await reading;
-      if (this.#reading.get(id) === reading) keepNewest(this.#held, id, read, lastingMax);
+      if (this.#reading.get(id) === reading) this.#held.set(id, read);
       return read;
     } finally {
       if (this.#reading.get(id) === reading) this.#reading.delete(id);

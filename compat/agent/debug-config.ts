@@ -4,6 +4,7 @@ import type { AgentConfig, Listener } from '../config/agent-config.ts';
 import type { GatewayFacts } from '../routes/context.ts';
 import { isDiscovery } from '../cloud-join/arguments.ts';
 import { consulVersion } from './own-catalog-entries.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 const hidden = 'hidden';
 
@@ -231,8 +232,7 @@ function at(host: string, port: number): Listener {
 
 function address(listener: Listener, network: string): string {
   if (listener.kind === 'unix') return `unix://${listener.path}`;
-  const host = listener.host.includes(':') ? `[${listener.host}]` : listener.host;
-  return `${network}://${host}:${listener.port}`;
+  return `${network}://${joinHostPort(listener.host, listener.port)}`;
 }
 
 function duration(ms: number): string {

@@ -1,3 +1,4 @@
+import { isIP } from 'node:net';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { keySeparator } from '../../src/state/catalog/key.ts';
 import { metaProblem } from '../../src/state/catalog/meta.ts';
@@ -9,7 +10,6 @@ import { isAnyAddress, refuseForeign, serviceProblems, multiError } from '../wir
 import { decodeServiceExtra } from '../wire/catalog-extra.ts';
 import { GoFields, goKind, isJsonObject, type JsonObject, type JsonValue } from '../wire/go-json.ts';
 import { decodePorts, defaultOf } from '../wire/service-ports.ts';
-import { ipFamily } from './ip-family.ts';
 
 /** A valid service with its checks. */
 export interface ServiceRegistration {
@@ -188,11 +188,13 @@ function decodeAddresses(fields: GoFields): Record<string, ServiceAddress> {
 
 /** An IP address also appears as tagged address of its family, unless the registration gives another one. */
 function automaticAddresses(fields: GoFields, address: string, port: number): Record<string, ServiceAddress> {
-  const family = ipFamily(address);
-  if (family === undefined) return {};
+  const version = isIP(address);
+  // Go's net.ParseIP refuses a zone, as in fe80::1%eth0.
+  if (version === 0 || address.includes('%')) return {};
   const given = decodeAddresses(fields);
   const automatic: Record<string, ServiceAddress> = {};
-  for (const tag of [`lan_${family}`, `wan_${family}`]) automatic[tag] = given[tag] ?? { address, port };
+  for (const tag of [`lan_ipv${version}`, `wan_ipv${version}`])
+    automatic[tag] = given[tag] ?? { address, port };
   return automatic;
 }
 

@@ -1,3 +1,5 @@
+import { joinHostPort } from '../../src/kernel/host-port.ts';
+
 /**
  * Node's network errors in Go's words, as Consul shows them in the output of checks. Operators search for texts such
  * as `connection refused`.
@@ -11,7 +13,10 @@ export function goNetworkError(error: unknown, network: 'tcp' | 'udp', dialed: s
   if (code === 'EAI_AGAIN') {
     return `dial ${network}: lookup ${cause.hostname ?? dialed}: Temporary failure in name resolution`;
   }
-  const address = cause.address === undefined ? dialed : joinHostPort(cause.address, cause.port);
+  const address =
+    cause.address === undefined || cause.port === undefined
+      ? dialed
+      : joinHostPort(cause.address, cause.port);
   const words = Object.hasOwn(errnoWords, code) ? errnoWords[code] : undefined;
   if (words === undefined) return tlsWords(cause) ?? cause.message;
   if (cause.syscall === 'connect') return `dial ${network} ${address}: connect: ${words}`;
@@ -87,11 +92,6 @@ function tlsWords(error: NetworkError): string | undefined {
         ? 'tls: first record does not look like a TLS handshake'
         : undefined;
   }
-}
-
-function joinHostPort(host: string, port: number | undefined): string {
-  const shown = host.includes(':') ? `[${host}]` : host;
-  return port === undefined ? shown : `${shown}:${port}`;
 }
 
 /** Splits an address as Go's net.Dial does: `host:port`, `[::1]:port`, `:port`. The error is Go's text. */

@@ -2,6 +2,7 @@ import type { V1Pod } from '@kubernetes/client-node';
 import type { CloudArguments } from './arguments.ts';
 import { ask } from './ask.ts';
 import { readKubeconfig } from './kubeconfig.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 /** Names the port of a pod that others join, by its number or its name. */
 const portAnnotation = 'consul.hashicorp.com/auto-join-port';
@@ -23,7 +24,7 @@ export async function k8sAddresses(args: CloudArguments): Promise<readonly strin
     const address = onHost ? pod.status?.hostIP : pod.status?.podIP;
     const port = portOf(pod, onHost);
     if (!address) return [];
-    return port === undefined ? address : `${address.includes(':') ? `[${address}]` : address}:${port}`;
+    return port === undefined ? address : joinHostPort(address, port);
   });
 }
 

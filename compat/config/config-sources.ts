@@ -1,6 +1,6 @@
 import { readFile, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { decodeText } from '../../src/kernel/decode-text.ts';
+import { decodeText } from '../text/decode-text.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseHcl } from './hcl.ts';

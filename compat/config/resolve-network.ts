@@ -1,8 +1,9 @@
 import { hasHttpsCertificate } from './resolve-serving.ts';
 import type { AgentConfig, Listener, PortsConfig } from './agent-config.ts';
-import { familyOf, inNetworks, isAnyAddress, isPublic, joinHostPort } from './ip-address.ts';
+import { familyOf, inNetworks, isAnyAddress, isPublic } from './ip-address.ts';
 import { showValue } from './problems.ts';
 import type { Settings } from './settings.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 type Network = Pick<
   AgentConfig,

@@ -1,5 +1,6 @@
 import { BlockList, isIP } from 'node:net';
 import { connectionKinds, type ConnectionKind } from './kinds.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 export interface Place {
   /** A name, or an IP address without brackets. */
@@ -50,7 +51,7 @@ function isInNetwork(address: string, network: string, bits: number): boolean {
 
 /** `host:port`, with brackets around an IPv6 address. */
 export function authorityOf({ host, port }: Place): string {
-  return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+  return joinHostPort(host, port);
 }
 
 const usualPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };

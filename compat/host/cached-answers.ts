@@ -1,12 +1,13 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { LRUCache } from 'lru-cache';
 import { isBeyondStaleLimit } from '../acl/stale-limit.ts';
 import type { ProxiedReply } from '../http/interceptor.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import { bodyOf, type GatewayReply } from '../http/multiplex/client.ts';
-import { RecentValues } from '../../src/kernel/recent-values.ts';
 import { headerOf, withoutHeaders } from '../proxy/replies.ts';
 import { without } from '../proxy/upstream-request.ts';
 import { unpooled } from '../wire/unpooled.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
 
 /** What one request with `?cached` does with the cache. */
 export interface CacheEntry {
@@ -44,9 +45,9 @@ const ofOneResponse: ReadonlySet<string> = new Set(['x-cache', 'age', 'date']);
 
 /** The last answers to requests with `?cached`, in memory. They are used only while a new one fails or is late. */
 export class CachedAnswers {
-  readonly #kept = new RecentValues<Kept>(bytesMax);
+  readonly #kept = new LRUCache<string, Kept>({ maxSize: bytesMax });
   /** When an entry was dropped. The response to an earlier request must not bring it back. */
-  readonly #droppedAt = new RecentValues<number>(droppedBytesMax);
+  readonly #droppedAt = new LRUCache<string, number>({ maxSize: droppedBytesMax });
   readonly #refreshing = new Set<string>();
   readonly #monoMs: () => number;
   #ticks = 0;
@@ -116,12 +117,12 @@ export class CachedAnswers {
     // A blocking query begins before other requests, and can still bring the later result.
     const isLater =
       kept === undefined || next.askedAt > kept.askedAt || Number(next.index) > Number(kept.index);
-    if (isLater) this.#kept.set(key, next, next.body.length + 2 * key.length + overheadBytes);
+    if (isLater) this.#kept.set(flat(key), next, { size: next.body.length + 2 * key.length + overheadBytes });
   }
 
   #drop(key: string): void {
     this.#kept.delete(key);
-    this.#droppedAt.set(key, ++this.#ticks, 2 * key.length + 128);
+    this.#droppedAt.set(flat(key), ++this.#ticks, { size: 2 * key.length + 128 });
   }
 }
 

@@ -1,7 +1,5 @@
 import { randomUUID } from 'node:crypto';
-import { isIPv6 } from 'node:net';
 import type { AgentConfig } from '../config/agent-config.ts';
-import { joinHostPort } from '../config/ip-address.ts';
 import type { FleetPort, GroupView } from '../fleet/fleet-port.ts';
 import type { Replica } from '../../src/node/replica/replica.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
@@ -10,6 +8,7 @@ import type { FitnessOptions } from './fitness.ts';
 import type { Peers, RegionPeers } from './protocol.ts';
 import type { KnownGateway } from './stranded-hosts.ts';
 import { hasFullCore } from '../fleet/full-cores.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 // What the gateway's side of light agents reads from the fleet.
 
@@ -28,12 +27,11 @@ export function agentTags(config: AgentConfig): Readonly<Record<string, string>>
         host: host === '0.0.0.0' || host === '::' ? config.advertiseAddr : host,
         port,
       }));
-    const { host, port } =
+    const chosen =
       listeners.find((each) => each.host === config.advertiseAddr) ??
       listeners.find((each) => !/^(127\.|::1$)/.test(each.host)) ??
-      listeners[0] ??
-      {};
-    if (host !== undefined) tags[`${scheme}_addr`] = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
+      listeners[0];
+    if (chosen !== undefined) tags[`${scheme}_addr`] = joinHostPort(chosen.host, chosen.port);
   }
   if (config.hostListener !== undefined)
     tags['hosts_addr'] = joinHostPort(config.advertiseAddr, config.hostListener.port);

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { readinessFlags } from '../../src/kernel/last-release.ts';
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { Steps } from '../../src/kernel/steps.ts';
@@ -13,13 +14,13 @@ import { Attachments, type AttachmentsOptions } from './attachments.ts';
 import type { LightAgentsPort, NameSearch } from './light-agents-port.ts';
 import { tickMs } from './silent-hosts.ts';
 import { StrandedHosts, type StrandedHostsOptions } from './stranded-hosts.ts';
-import { RecentValues } from '../../src/kernel/recent-values.ts';
 import { checkValue } from '../../src/state/catalog/catalog.ts';
 import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
 import { Fitness, type FitnessOptions } from './fitness.ts';
 import type { Readiness } from './protocol.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 import { recentIndexSteps } from '../../src/state/migration/rollbacks.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
 
 export interface LightAgentsOptions
   extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region'> {
@@ -45,7 +46,7 @@ export class LightAgents implements LightAgentsPort {
   readonly #stranded: StrandedHosts;
   readonly #fitness: Fitness;
   readonly #lackingToken = new Map<string, string>();
-  readonly #left = new RecentValues<true>(leftBytesMax);
+  readonly #left = new LRUCache<string, true>({ maxSize: leftBytesMax });
   #askedMs = -Infinity;
   #toReview: string[] = [];
   #stopHearing = (): void => undefined;
@@ -142,7 +143,8 @@ export class LightAgents implements LightAgentsPort {
     if (lacksToken) this.#lackingToken.set(key, node);
     else this.#lackingToken.delete(key);
     const row = health ?? view.get(Kind.check, catalogKey(key, 'serfHealth'));
-    if (row?.value === null && isGatewayVersion(row)) this.#left.set(key, true, 100 + 2 * key.length);
+    if (row?.value === null && isGatewayVersion(row))
+      this.#left.set(flat(key), true, { size: 100 + 2 * key.length });
   }
 
   /** Visits each node that has a service or a check. It skips from node to node, and keeps no cursor open while it pauses. */

@@ -1,4 +1,3 @@
-import { isIPv6 } from 'node:net';
 import { loadAgentConfig } from '../../compat/config/load-config.ts';
 import { noOptions } from '../../compat/config/load-options.ts';
 import { renderProblems } from '../../compat/config/problems.ts';
@@ -7,6 +6,7 @@ import { Logging } from '../../src/io/host/logging.ts';
 import { startGateway, type Gateway } from './gateway.ts';
 import { migrationSettings } from './open-migration.ts';
 import { startProblem } from './run-agent.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 export interface TrialOptions {
   readonly datacenter: string;
@@ -66,7 +66,7 @@ export async function startTrial({
     throw new Error(`${startProblem(error)} (-http-port, -client)`);
   });
   return {
-    url: `http://${isIPv6(client) ? `[${client}]` : client}:${port}`,
+    url: `http://${joinHostPort(client, port)}`,
     migration: gateway.migration,
     failed: failed.signal,
     stop: () => gateway.stop(false),

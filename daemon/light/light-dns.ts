@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { LRUCache } from 'lru-cache';
 import { unrestricted } from '../../compat/acl/access-control.ts';
 import { isBeyondStaleLimit } from '../../compat/acl/stale-limit.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -9,8 +10,8 @@ import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { logDefect } from '../gateway/log-defect.ts';
 import type { GatewayProxy, OwnAnswer } from '../../compat/host/gateway-proxy.ts';
-import { RecentValues } from '../../src/kernel/recent-values.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
 
 const cacheBytesMax = 16 * 1024 * 1024;
 /** A cached name waits this long for a silent gateway. */
@@ -30,7 +31,7 @@ export async function openLightDns(
   if (config.dnsListeners.length === 0) return undefined;
   const { startDnsServer } = await import('../../compat/dns/dns-server.ts');
   const known = new Set<string>();
-  const last = new RecentValues<OwnAnswer>(cacheBytesMax);
+  const last = new LRUCache<string, OwnAnswer>({ maxSize: cacheBytesMax });
   /** With `dns_config.use_cache`, the last response serves while no gateway responds. */
   const ask = async (path: string, clientIp: string | undefined): Promise<OwnAnswer | undefined> => {
     const { dnsToken } = config.acl;
@@ -42,7 +43,11 @@ export async function openLightDns(
       if (answer === undefined || (answer.status >= 500 && !isBeyondStaleLimit(answer.body)))
         return held ?? answer;
       const { status, body } = answer;
-      last.set(key, { status, body, header: () => undefined }, 2 * (key.length + body.length) + 256);
+      last.set(
+        flat(key),
+        { status, body, header: () => undefined },
+        { size: 2 * (key.length + body.length) + 256 },
+      );
       return answer;
     });
     return held === undefined ? fresh : Promise.race([fresh, delay(patienceMs, held, { ref: false })]);

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { RecentValues } from '../../src/kernel/recent-values.ts';
+import { LRUCache } from 'lru-cache';
 import type { Consul, ConsulQuestion } from '../consul/consul.ts';
 import type { NoAnswer, SourceAnswer } from '../consul/proxy/source-proxy.ts';
+import { flat } from '../../src/kernel/flat-text.ts';
 
 type Answer = SourceAnswer | NoAnswer;
 
@@ -37,9 +38,9 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
   readonly #consul: Pick<Consul, 'ask' | 'token'>;
   readonly #staleMsMax: number;
   /** By request. */
-  readonly #known = new RecentValues<Known>(versionsBytesMax);
+  readonly #known = new LRUCache<string, Known>({ maxSize: versionsBytesMax });
   /** By ID. */
-  readonly #changedAt = new RecentValues<number>(versionsBytesMax);
+  readonly #changedAt = new LRUCache<string, number>({ maxSize: versionsBytesMax });
   /** Orders requests and changes. */
   #ticks = 0;
   /** As the last stale response has said. */
@@ -57,7 +58,7 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
 
   /** To be called when Consul has acknowledged a change of a token, role or policy. */
   changed(id: string): void {
-    this.#changedAt.set(id, ++this.#ticks, versionBytes);
+    this.#changedAt.set(flat(id), ++this.#ticks, { size: versionBytes });
   }
 
   async ask(question: ConsulQuestion): Promise<Answer> {
@@ -89,13 +90,13 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
     // A token can be created again, so the leader may lower the version. A response that was overtaken may not.
     const version = Math.max(versionOf(answer), askedAt < known.askedAt ? known.version : 0);
     this.#known.set(
-      key,
+      flat(key),
       {
         version,
         askedAt: Math.max(askedAt, known.askedAt),
         confirmedAt: Math.max(askedAt, known.confirmedAt),
       },
-      versionBytes,
+      { size: versionBytes },
     );
     return answer;
   }
@@ -114,7 +115,11 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
     const [key, version] = [keyOf(question), versionOf(answer)];
     const known = this.#known.get(key) ?? unknown;
     if (version < known.version) return undefined;
-    this.#known.set(key, { ...known, version, askedAt: Math.max(askedAt, known.askedAt) }, versionBytes);
+    this.#known.set(
+      flat(key),
+      { ...known, version, askedAt: Math.max(askedAt, known.askedAt) },
+      { size: versionBytes },
+    );
     if (answer.status !== 200) return mayCount ? answer : undefined;
     const ageMs = Number(answer.header('x-consul-lastcontact') ?? Infinity);
     const changedAt = this.#changedAt.get(idOf(answer) ?? '') ?? 0;

@@ -1,5 +1,4 @@
 import { z } from 'zod';
-import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { apiPortsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import type { Api } from '../../compat/client/api.ts';
@@ -12,6 +11,7 @@ import {
   type GatewayBasis,
 } from './new-gateways.ts';
 import type { Region, Way } from './way.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 // `migrate init -region`, sent to a gateway: new regions join a fleet that no longer needs Consul.
 

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import { joinHostPort } from '../../compat/config/ip-address.ts';
 import type { Fields } from '../consul/rules/settings-table.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
 import type { Member, Site, WanServer } from '../swap/server/site.ts';
 import { addRegionSteps, hclList, hostSteps, type Basis, type Fleet, type Step, type Way } from './way.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 export interface Datacenter {
   readonly name: string;

@@ -7,7 +7,6 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { connectionFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { settingsPrefix, smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
-import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { plural, shownKey } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
@@ -25,6 +24,7 @@ import { printedStep, type PrintedStep, type Runner } from './printed-steps.ts';
 import { commandsWith, isPlainAddress, scriptsOf } from './scripts.ts';
 import { separate, type SeparateBasis } from './separate.ts';
 import type { Basis, Region, Way } from './way.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 export interface InitOptions extends ClientFlags {
   readonly directory: string;

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
 import { apiPortsOf, hclOf, settingsBlock, type Departure } from '../consul/rules/agent-settings.ts';
 import type { Basis, Fleet, NewGateway, Region, Step } from './way.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 // Gateways on machines of their own: their files, and the steps that start them.
 

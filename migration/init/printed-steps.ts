@@ -1,9 +1,9 @@
-import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
 import { addRegionCommand } from '../../compat/incident/clients/cut-text.ts';
 import { shellWord } from '../../compat/text/format.ts';
 import { placeText } from './far-hosts.ts';
 import type { Fleet, Step, StepOf } from './way.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 // The steps of a migration for people: a text, and the commands that they can type one by one.
 

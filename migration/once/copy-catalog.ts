@@ -1,3 +1,4 @@
+import { pMapIterable } from 'p-map';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { atOnce } from '../../src/kernel/steps.ts';
 import type { JsonObject, JsonValue } from '../../compat/wire/go-json.ts';
@@ -18,7 +19,6 @@ import type { CatalogEntry, NodeReading, ReadMeta } from '../consul/read/consul-
 import { storedUnder } from './target.ts';
 import { asStored } from './copy-kv.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
-import { inOrder } from '../consul/read/in-order.ts';
 import {
   byKind,
   catalogKinds,
@@ -52,10 +52,9 @@ export async function copyCatalog(run: CopyRun): Promise<LeafEnd> {
   const startedAt = run.position?.prefix ?? null;
   const todo = order.filter((name) => startedAt === null || compareUtf8(`${name}/`, startedAt) > 0);
   let finished = order.length - todo.length;
-  for await (const { name, reading } of inOrder(todo, run.options.leavesAhead ?? 4, async (node) => ({
-    name: node,
-    reading: await source.node(node),
-  }))) {
+  const readNode = async (name: string) => ({ name, reading: await source.node(name) });
+  const concurrency = run.options.leavesAhead ?? 4;
+  for await (const { name, reading } of pMapIterable(todo, readNode, { concurrency })) {
     if (run.interrupted) return done;
     if (reading.node === null) gone.push(name);
     else {

@@ -1,3 +1,4 @@
+import { pMapIterable } from 'p-map';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { digestKv } from '../consul/rules/digest.ts';
 import {
@@ -16,7 +17,6 @@ import { valueBytesMax } from './batch.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../consul/read/consul-reader.ts';
 import { storedUnder, type TargetEntry, type MirrorTarget } from './target.ts';
 import { done, type CopyRun, type LeafEnd } from './copy-run.ts';
-import { inOrder } from '../consul/read/in-order.ts';
 import { LeafSizer, namesOfReader, type NameSource } from '../consul/read/plan-leaves.ts';
 import { walkLeaves } from '../consul/read/walk-leaves.ts';
 
@@ -196,15 +196,15 @@ async function proveAbsences(
   stored: ReadonlyMap<string, Stored>,
 ): Promise<{ kind: 'outcomes'; outcomes: Outcome[] } | { kind: 'fork'; evidence: readonly ForkEvidence[] }> {
   const outcomes: Outcome[] = plan.tombstones.map(({ key, stamp }) => ({ key, kind: 'tombstone', stamp }));
-  const proofs = inOrder(plan.proofs, 16, async (key) => {
+  const prove = async (key: string) => {
     try {
       return { key, read: await run.options.source.get(key) };
     } catch (error) {
       if (isUnnameable(error)) return { key, read: { kind: 'denied' } as const };
       throw error;
     }
-  });
-  for await (const { key, read } of proofs) {
+  };
+  for await (const { key, read } of pMapIterable(plan.proofs, prove, { concurrency: 16 })) {
     const known = stored.get(key);
     if (known === undefined) continue;
     const unproved = (detail: string): void => {

@@ -1,6 +1,6 @@
 import { createReadStream } from 'node:fs';
 import { stat, writeFile } from 'node:fs/promises';
-import { decodeText } from '../../src/kernel/decode-text.ts';
+import { decodeText } from '../../compat/text/decode-text.ts';
 import type { Result } from '../../src/kernel/result.ts';
 import { compareReports, windowsOf } from './diff.ts';
 import { evaluateGates } from './gate-table.ts';

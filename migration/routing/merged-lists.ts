@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import type { KeptBody } from '../../compat/http/response/body-store.ts';
 import { refusalOf, renewed } from '../../compat/acl/rights.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
@@ -23,7 +24,7 @@ interface ListIndex {
 }
 
 /** List indexes that are remembered. A query with a forgotten one is answered at once. Guess. */
-const rememberedMax = 10_000;
+const remembered = { maxSize: 10_000, sizeCalculation: () => 1 };
 
 /**
  * Lists over keys of which Consul owns some, and the gateways the others. The two sides have no index in common,
@@ -33,9 +34,9 @@ export class MergedLists {
   readonly #context: PartContext;
   readonly #proxy: SourceProxy;
   /** By list. */
-  readonly #latest = new Map<string, ListIndex>();
+  readonly #latest = new LRUCache<string, ListIndex>(remembered);
   /** By list and shown index. */
-  readonly #shown = new Map<string, ListIndex>();
+  readonly #shown = new LRUCache<string, ListIndex>(remembered);
 
   constructor(context: PartContext, proxy: SourceProxy) {
     this.#context = context;
@@ -144,8 +145,8 @@ export class MergedLists {
     if (last?.source === source && last.here === here) return last.shown;
     const shown = Math.max((last?.shown ?? 0) + 1, here, source, 1);
     const index = { shown, source, here };
-    remember(this.#latest, name, index);
-    remember(this.#shown, `${name} ${shown}`, index);
+    this.#latest.set(name, index);
+    this.#shown.set(`${name} ${shown}`, index);
     return shown;
   }
 }
@@ -158,13 +159,6 @@ function nameOf(asked: RoutedRequest): string {
 function asItCame({ status, body, stored, header }: SourceAnswer & KeptBody): Reply {
   stored?.hold();
   return { kind: 'reply', status, body, ...(stored && { stored }), contentType: header('content-type') };
-}
-
-function remember(map: Map<string, ListIndex>, name: string, index: ListIndex): void {
-  map.delete(name);
-  map.set(name, index);
-  const [oldest] = map.keys();
-  if (map.size > rememberedMax && oldest !== undefined) map.delete(oldest);
 }
 
 /** Asks for the list with whole keys: names are cut here, where both sides are known. `index`: waits for a newer one. */

@@ -2,7 +2,6 @@ import { join } from 'node:path';
 import * as z from 'zod/mini';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { isDiscovery } from '../../compat/cloud-join/arguments.ts';
-import { joinHostPort } from '../../compat/config/ip-address.ts';
 import { loadAgentConfig } from '../../compat/config/load-config.ts';
 import { mergeFragments } from '../../compat/config/merge-fragments.ts';
 import { renderProblems } from '../../compat/config/problems.ts';
@@ -13,6 +12,7 @@ import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Gateways } from './gateways.ts';
 import { textOf } from './processes.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 // A host whose files name no gateways finds them on the machines of Consul's servers, or else on those of `retry_join`.
 

@@ -7,6 +7,7 @@ import { hostDifferences, settingsBlock, type Departure } from '../consul/rules/
 import { loses, note, type Finding } from './findings.ts';
 import type { Gateways } from './gateways.ts';
 import type { RunningAgent, Self } from './running-agent.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 // What Consul's agent has from its flags or by its API, and the light agent would not get from the files.
 
@@ -119,7 +120,7 @@ export async function resolvesOwnNode({
   if (listener?.kind !== 'tcp') return false;
   const host = { '0.0.0.0': '127.0.0.1', '::': '::1' }[listener.host] ?? listener.host;
   const resolver = new Resolver({ timeout: 2000, tries: 1 });
-  resolver.setServers([`${isIPv6(host) ? `[${host}]` : host}:${listener.port}`]);
+  resolver.setServers([joinHostPort(host, listener.port)]);
   return resolver.resolve(`${nodeName}.node.${dns.domain}`, isIPv6(advertiseAddr) ? 'AAAA' : 'A').then(
     () => true,
     () => false,

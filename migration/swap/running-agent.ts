@@ -11,6 +11,7 @@ import { findTarget } from '../../compat/client/http-client.ts';
 import { agentApi } from './agent-api.ts';
 import type { Results } from './host.ts';
 import { textOf } from './processes.ts';
+import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 export type TokenFlags = Pick<ClientFlags, 'token' | 'tokenFile'>;
 
@@ -91,7 +92,7 @@ export class RunningAgent {
       const host = { '0.0.0.0': '127.0.0.1', '::': '::1' }[listener.host] ?? listener.host;
       this.#listener = { ...listener, host };
       const scheme = httpListeners.length > 0 ? 'http' : 'https';
-      this.address = `${scheme}://${host.includes(':') ? `[${host}]` : host}:${listener.port}`;
+      this.address = `${scheme}://${joinHostPort(host, listener.port)}`;
     }
     const { env } = process;
     const given = findTarget({ ...flags, httpAddr: this.address }, env);

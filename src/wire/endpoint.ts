@@ -1,4 +1,5 @@
 import { struct, text, uint } from './schema.ts';
+import { joinHostPort } from '../kernel/host-port.ts';
 
 /** Where a gateway receives gossip: UDP and TCP on the same port. */
 export interface Endpoint {
@@ -10,7 +11,7 @@ export interface Endpoint {
 export const endpoint = struct<Endpoint>({ address: text(64), port: uint(65535) });
 
 export function endpointText({ address, port }: Endpoint): string {
-  return address.includes(':') ? `[${address}]:${port}` : `${address}:${port}`;
+  return joinHostPort(address, port);
 }
 
 export function sameEndpoint(a: Endpoint, b: Endpoint): boolean {

@@ -2,12 +2,13 @@ import { createHmac, randomBytes } from 'node:crypto';
 import { buffer } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { deflateRaw, inflateRaw } from 'node:zlib';
-import { RecentValues } from '../../../src/kernel/recent-values.ts';
+import { LRUCache } from 'lru-cache';
 import type { Steps } from '../../../src/kernel/steps.ts';
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { StoredBody } from '../../wire/http.ts';
 import { applyDifference, difference } from './difference.ts';
 import { unpooled } from '../../wire/unpooled.ts';
+import { flat } from '../../../src/kernel/flat-text.ts';
 
 // A gateway sends a long response as its difference against the last response that the agent got for the same query. It names each
 // body by a tag, and the agent sends that tag with its next request. If the gateway does not have that body, the base is empty.
@@ -36,7 +37,7 @@ export class SentVersions {
   readonly #key = randomBytes(32);
   readonly #tags = new WeakMap<object, Promise<string>>();
   /** Bodies by their tag, and encoded differences by both tags. */
-  readonly #kept = new RecentValues<Buffer>(sentBytesMax);
+  readonly #kept = new LRUCache<string, Buffer>({ maxSize: sentBytesMax });
   readonly #making = new Map<string, Promise<Buffer>>();
 
   /** Returns the tag of the body, and its encoded difference against the body with the tag `base`. */
@@ -78,14 +79,14 @@ export class SentVersions {
 
   #keep(name: string, given: Buffer): Buffer {
     const bytes = unpooled(given);
-    this.#kept.set(name, bytes, bytes.length + overheadBytes);
+    this.#kept.set(flat(name), bytes, { size: bytes.length + overheadBytes });
     return bytes;
   }
 }
 
 /** An agent's side: the last long response to each query. */
 export class ReceivedVersions {
-  readonly #byQuery = new RecentValues<Version>(receivedBytesMax);
+  readonly #byQuery = new LRUCache<string, Version>({ maxSize: receivedBytesMax });
 
   baseOf(query: string): Version | undefined {
     return this.#byQuery.get(query);
@@ -101,7 +102,11 @@ export class ReceivedVersions {
     const latest = this.baseOf(query);
     if (latest?.tag === tag) return latest.bytes;
     const whole = unpooled(applyDifference(base?.bytes ?? noBase, instructions, versionBytesMax));
-    this.#byQuery.set(query, { tag, bytes: whole }, whole.length + 2 * query.length + overheadBytes);
+    this.#byQuery.set(
+      flat(query),
+      { tag, bytes: whole },
+      { size: whole.length + 2 * query.length + overheadBytes },
+    );
     return whole;
   }
 }

@@ -1,6 +1,7 @@
 import type { GatewayFacts } from '../context.ts';
+import { joinHostPort } from '../../../src/kernel/host-port.ts';
 
 /** `ip:port` of a gateway, as a Consul server shows its Raft address. */
 export function serverAddress({ address, serverPort }: GatewayFacts): string {
-  return address.includes(':') ? `[${address}]:${serverPort}` : `${address}:${serverPort}`;
+  return joinHostPort(address, serverPort);
 }

@@ -1,6 +1,6 @@
+import { pMapIterable } from 'p-map';
 import { isUnnameable } from '../http/connection.ts';
 import { splitLeaves, type PlannedLeaf } from '../rules/leaves.ts';
-import { inOrder } from './in-order.ts';
 import { planLeaves, type LeafSizer, type NameSource } from './plan-leaves.ts';
 
 export interface LeafWalk<T> {
@@ -40,7 +40,8 @@ async function* readAll<T>(
   walk: LeafWalk<T>,
   leaves: AsyncIterable<PlannedLeaf> | Iterable<PlannedLeaf>,
 ): AsyncGenerator<WalkedLeaf<T>, void, undefined> {
-  for await (const result of inOrder(leaves, walk.ahead, (leaf) => readOne(walk, leaf))) {
+  const results = pMapIterable(leaves, (leaf) => readOne(walk, leaf), { concurrency: walk.ahead });
+  for await (const result of results) {
     if (result.kind === 'too-large') yield* readAll(walk, piecesOf(result.leaf));
     else yield result;
   }

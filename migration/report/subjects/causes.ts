@@ -1,11 +1,12 @@
 import { unescape } from 'node:querystring';
+import { LRUCache } from 'lru-cache';
 import type { Authorizer } from '../../../compat/acl/authorizer.ts';
 import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.ts';
-import { RecentValues } from '../../../src/kernel/recent-values.ts';
 import type { CopyFacts, Found } from './copy-facts.ts';
 import { FoundNames } from './found-names.ts';
 import { isMiss, slowMs, type Detail } from './outcomes.ts';
 import { isUnrestricted } from '../../../compat/acl/access-control.ts';
+import { flat } from '../../../src/kernel/flat-text.ts';
 
 /** What a gateway remembers of names and attempts. */
 const memoryBytesMax = 1024 * 1024;
@@ -26,10 +27,12 @@ export class Causes {
   readonly #copy: CopyFacts;
   readonly #fleetMs: () => number;
   /** Names that existed once. Tombstones are removed after a while, and before the initial copy there are none. */
-  readonly #existed = new RecentValues<true>(memoryBytesMax);
+  readonly #existed = new LRUCache<string, true>({ maxSize: memoryBytesMax });
   readonly #foundNames = new FoundNames();
   /** By a client's attempt: how often it has ended in the same way, and since when. */
-  readonly #attempts = new RecentValues<{ times: number; readonly sinceMs: number }>(memoryBytesMax);
+  readonly #attempts = new LRUCache<string, { times: number; readonly sinceMs: number }>({
+    maxSize: memoryBytesMax,
+  });
 
   constructor(copy: CopyFacts, fleetMs: () => number) {
     this.#copy = copy;
@@ -115,7 +118,7 @@ export class Causes {
 
   #attempt(name: string): { readonly times: number; readonly sinceMs: number } {
     const attempt = this.#attempts.get(name) ?? { times: 0, sinceMs: this.#fleetMs() };
-    if (attempt.times++ === 0) this.#attempts.set(name, attempt, bytesOf(name));
+    if (attempt.times++ === 0) this.#attempts.set(flat(name), attempt, { size: bytesOf(name) });
     return attempt;
   }
 
@@ -127,7 +130,7 @@ export class Causes {
   #remember(asker: Asker): void {
     const name = nameOf(asker);
     if (name !== undefined && this.#existed.get(name) === undefined)
-      this.#existed.set(name, true, bytesOf(name));
+      this.#existed.set(flat(name), true, { size: bytesOf(name) });
   }
 }
 

@@ -1,5 +1,6 @@
+import { LRUCache } from 'lru-cache';
 import type { Asker, ResponseCount } from '../../../compat/wire/response-counts.ts';
-import { RecentValues } from '../../../src/kernel/recent-values.ts';
+import { flat } from '../../../src/kernel/flat-text.ts';
 
 /** Whether Consul refuses or filters this request in the same way. Undefined: that cannot be told now. Never rejects. */
 export type AskConsul = (response: ResponseCount, asker: Asker) => Promise<boolean | undefined>;
@@ -13,7 +14,9 @@ const askEveryMs = 10_000;
 export class ConsulAnswers {
   readonly #ask: AskConsul;
   readonly #fleetMs: () => number;
-  readonly #known = new RecentValues<{ askedMs: number; isSame?: boolean | undefined }>(bytesMax);
+  readonly #known = new LRUCache<string, { askedMs: number; isSame?: boolean | undefined }>({
+    maxSize: bytesMax,
+  });
   #open = 0;
 
   constructor(ask: AskConsul, fleetMs: () => number) {
@@ -30,7 +33,7 @@ export class ConsulAnswers {
     if (known.isSame === false || this.#fleetMs() - known.askedMs < askEveryMs || this.#open >= openMax)
       return;
     known.askedMs = this.#fleetMs();
-    this.#known.set(name, known, 200);
+    this.#known.set(flat(name), known, { size: 200 });
     this.#open += 1;
     void this.#ask(response, asker).then((isSame) => {
       this.#open -= 1;

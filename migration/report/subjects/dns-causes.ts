@@ -1,8 +1,9 @@
+import { LRUCache } from 'lru-cache';
 import { heartbeatMs } from '../../../compat/light/protocol.ts';
 import type { Asker } from '../../../compat/wire/response-counts.ts';
-import { RecentValues } from '../../../src/kernel/recent-values.ts';
 import { copyOf, nameLengthMax } from './examples.ts';
 import type { Detail } from './outcomes.ts';
+import { flat } from '../../../src/kernel/flat-text.ts';
 
 interface DnsCause {
   readonly detail: Detail;
@@ -19,7 +20,7 @@ const bytesMax = 2 * 1024 * 1024;
  * the cause of a read to all answers with that outcome which the host counts next.
  */
 export class DnsCauses {
-  readonly #latest = new RecentValues<DnsCause>(bytesMax);
+  readonly #latest = new LRUCache<string, DnsCause>({ maxSize: bytesMax });
   readonly #fleetMs: () => number;
 
   constructor(fleetMs: () => number) {
@@ -36,7 +37,7 @@ export class DnsCauses {
       asker: { host: '', service: name || undefined },
       untilMs: this.#fleetMs() + validMs,
     };
-    this.#latest.set(`${host} ${outcome}`, cause, 2 * (host.length + name.length) + 200);
+    this.#latest.set(flat(`${host} ${outcome}`), cause, { size: 2 * (host.length + name.length) + 200 });
   }
 
   of(host: string, outcome: string): DnsCause | undefined {

@@ -1,7 +1,8 @@
 import type { AgentConfig, Listener } from '../../../compat/config/agent-config.ts';
-import { inNetworks, joinHostPort } from '../../../compat/config/ip-address.ts';
+import { inNetworks } from '../../../compat/config/ip-address.ts';
 import { hostPortOffset, rpcRequirement } from '../../../compat/config/resolve-host-listener.ts';
 import type { ServerFiles } from './server-files.ts';
+import { joinHostPort } from '../../../src/kernel/host-port.ts';
 
 // Other machines reach the data of a Consul server by its API and by its RPC port. The gateway's own file *opens* the server if it
 // adds a listener that lets in a client which neither of them does.

@@ -6,13 +6,13 @@
 // token lacks, so the swap appends a line for each host itself. Serf accepts a host twice.
 
 import { appendFileSync, closeSync, constants, fstatSync, lstatSync, openSync, readFileSync } from 'node:fs';
-import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import { errorText } from '../../../src/kernel/error-text.ts';
 import { loses, type Finding } from '../findings.ts';
 import { asOwner } from '../user.ts';
 import type { Member } from './site.ts';
+import { joinHostPort } from '../../../src/kernel/host-port.ts';
 
 /** Whether `rememberHosts` can work. It changes nothing. */
 export function hostsFileFindings(config: AgentConfig): readonly Finding[] {
@@ -37,7 +37,7 @@ export function rememberHosts({ dataDir = '' }: AgentConfig, hosts: readonly Mem
 }
 
 function aliveLine({ name, address, gossipPort }: Member): string {
-  return `alive: ${name} ${isIPv6(address) ? `[${address}]` : address}:${gossipPort}\n`;
+  return `alive: ${name} ${joinHostPort(address, String(gossipPort))}\n`;
 }
 
 function append(path: string, lines: string): void {

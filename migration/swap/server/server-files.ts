@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 import type { Fragment } from '../../../compat/config/config-schema.ts';
-import { inNetworks, joinHostPort } from '../../../compat/config/ip-address.ts';
+import { inNetworks } from '../../../compat/config/ip-address.ts';
 import { loadAgentConfig } from '../../../compat/config/load-config.ts';
 import type { LoadOptions } from '../../../compat/config/load-options.ts';
 import { mergeFragments } from '../../../compat/config/merge-fragments.ts';
@@ -13,6 +13,7 @@ import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { nodeIdOf } from '../inspect.ts';
 import { textOf } from '../processes.ts';
 import { stateDirectory } from '../unit-arguments.ts';
+import { joinHostPort } from '../../../src/kernel/host-port.ts';
 
 // A swapped server has two configurations. Consul's is that of its files. The gateway's is derived from it, and the gateway's own
 // file, which has a block `grapevine` or `migration`, overrides the result.

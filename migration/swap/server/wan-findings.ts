@@ -1,12 +1,12 @@
 import { connect } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
 import { z } from 'zod';
-import { joinHostPort } from '../../../compat/config/ip-address.ts';
 import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { loses, note, type Finding } from '../findings.ts';
 import type { Api } from '../../../compat/client/api.ts';
 import { gossipPortOffset } from './server-files.ts';
 import { readWan, type WanServer } from './site.ts';
+import { joinHostPort } from '../../../src/kernel/host-port.ts';
 
 // Whether the gateways of a federation can find each other. Those of another datacenter may be started weeks later, so a port where
 // nothing listens is no fault. One that a firewall closes is. A firewall that rejects looks like a port where nothing listens, so each

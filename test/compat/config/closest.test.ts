@@ -4,6 +4,7 @@ import { closest } from '../../../compat/config/closest.ts';
 test.each([
   ['datadir', 'data_dir'],
   ['htpp', 'http'],
+  ['prots', 'ports'],
   ['Ports', 'ports'],
   ['retryjoin', 'retry_join'],
   ['foo', undefined],

@@ -2,12 +2,13 @@ import { useState } from 'preact/hooks';
 import type { KeyEntry } from '../consul.ts';
 import { ask, type Problem, useAnswer } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
 import { token } from '../token.ts';
 import { folderOf, keyPath } from '../value.ts';
 import { KeyNames } from './key-names.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 const withHolder = ({ Key, Session }: KeyEntry): string => `${Session ?? ''} ${Key}`;
 

@@ -1,6 +1,7 @@
 import { useMemo } from 'preact/hooks';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import type { Editor } from '../editor/editor.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 /** A browser lays out so many lines of a hunk, and so many hunks, without a pause. */
 const shownMax = 200;

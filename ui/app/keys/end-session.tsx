@@ -1,11 +1,12 @@
 import type { HeldSession } from '../consul.ts';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
 import { KeyNames } from './key-names.tsx';
 import { isIncomplete, useSessions } from './sessions.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 /** Can be confirmed only once the session's keys are known. */
 export function EndSession({ id, onClose }: { readonly id: string; readonly onClose: () => void }) {

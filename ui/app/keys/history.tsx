@@ -7,11 +7,12 @@ import { Link } from '../parts/link.tsx';
 import { List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { Notes } from '../parts/prose.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import { Time } from '../parts/time.tsx';
 import { escapedPath, readable } from '../value.ts';
 import { Difference } from './difference.tsx';
 import { useEditor } from './value-field.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 const historyPath = (name: string): string => `/v1/grapevine/history/kv/${escapedPath(name)}`;
 const everyMs = 2000;

@@ -1,11 +1,12 @@
 import { useMemo, useState } from 'preact/hooks';
 import type { KeyVersion } from '../../../compat/incident/bodies.ts';
 import type { KeyEntry } from '../consul.ts';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { mayDropUnsaved } from '../unsaved.ts';
 import { bytesOf, keyPath, readable, withPlainEndings } from '../value.ts';
 import type { Draft } from './value-form.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 /** Puts an earlier value into the editor. Where there is no editor, for a deleted key or a binary value, it asks and writes. */
 export function PutBack(props: {

@@ -1,10 +1,11 @@
 import { useState } from 'preact/hooks';
 import { Chip } from '../parts/chip.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import { Confirm, Field, type DialogProps } from './confirm.tsx';
 import { ruleName } from './format.ts';
 import { fields, list, number, text, texts } from './json-fields.ts';
 import type { Rule } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 export function PauseDialog(props: DialogProps) {
   const [reason, setReason] = useState('');

@@ -9,10 +9,6 @@ export function count(value: number | null): string {
   return value === null ? 'not known' : numbers.format(value);
 }
 
-export function counted(value: number, one: string, many = `${one}s`): string {
-  return `${numbers.format(value)} ${value === 1 ? one : many}`;
-}
-
 export function duration(ms: number | null): string {
   return ms === null ? 'not known' : durationText(ms);
 }

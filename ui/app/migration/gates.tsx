@@ -1,9 +1,10 @@
 import { Chip, type Tone } from '../parts/chip.tsx';
 import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
-import { counted, ruleName } from './format.ts';
+import { ruleName } from './format.ts';
 import { runningEvidence, type Gate, type RuleChecks } from './rule-checks.ts';
 import type { Rule } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 const words = { green: '✓ green', red: '✕ red', unknown: '? unknown' } as const;
 const tones: Readonly<Record<Gate['state'], Tone>> = { green: 'good', red: 'bad', unknown: 'unknown' };
@@ -51,7 +52,7 @@ export function Gates({ gates, of }: { readonly gates: readonly Gate[]; readonly
       {warning.length > 0 && <GateList gates={warning} label={`Warnings about ${of}`} />}
       {green.length > 0 && (
         <details>
-          <summary>{counted(green.length, 'green gate')}</summary>
+          <summary>{plural(green.length, 'green gate')}</summary>
           <GateList gates={green} label={`Green gates of ${of}`} />
         </details>
       )}
@@ -126,7 +127,7 @@ export function GateCount({ gates }: { readonly gates: readonly Gate[] }) {
   ];
   return (
     <Chip tone={red > 0 ? 'bad' : unknown > 0 ? 'unknown' : 'off'}>
-      {parts.filter(Boolean).join(', ')} of {counted(gates.length, 'gate')}
+      {parts.filter(Boolean).join(', ')} of {plural(gates.length, 'gate')}
     </Chip>
   );
 }

@@ -1,8 +1,9 @@
-import { counted, ruleName } from './format.ts';
+import { ruleName } from './format.ts';
 import { stoppingOf } from './gates.tsx';
 import type { RuleChecks } from './rule-checks.ts';
 import { ruleKey } from './rule-card.tsx';
 import { phases, type Rule, type View } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 interface Props {
   readonly view: View;
@@ -33,8 +34,8 @@ function quietText(rules: readonly Rule[], checks: ReadonlyMap<string, RuleCheck
   const open = reads.reduce((sum, each) => sum + each.open, 0);
   const cleared = reads.reduce((sum, each) => sum + (each.transient ?? 0), 0);
   const found = [
-    open > 0 && `${counted(open, 'mismatch is', 'mismatches are')} being checked again.`,
-    cleared > 0 && `${counted(cleared, 'read')} differed for a short time.`,
+    open > 0 && `${plural(open, 'mismatch is', 'mismatches are')} being checked again.`,
+    cleared > 0 && `${plural(cleared, 'read')} differed for a short time.`,
   ].filter(Boolean);
   return found.length === 0 ? 'Nothing is wrong.' : found.join(' ');
 }
@@ -47,7 +48,7 @@ export function phasesText(rules: readonly Rule[]): string {
     if (here.length === 0) return [];
     const named = (name: string, of: readonly Rule[]): string => {
       const keys = of.reduce((sum, { kind, tail }) => sum + (kind === 'catalog' ? 0 : (tail?.items ?? 0)), 0);
-      return keys > 0 ? `${name} (${counted(keys, 'key')})` : name;
+      return keys > 0 ? `${name} (${plural(keys, 'key')})` : name;
     };
     const names =
       here.length > 3
@@ -78,6 +79,6 @@ function next(rules: readonly Rule[], checks: ReadonlyMap<string, RuleChecks>): 
   const stopping = open.filter(({ isWaiting }) => !isWaiting).length;
   if (open.length === 0) return `Next: ${ruleName(rule)} to ${to}; all its gates are green.`;
   if (stopping === 0)
-    return `Next: ${ruleName(rule)} to ${to}; ${counted(open.length, 'gate is', 'gates are')} waiting for time or for migrate run.`;
+    return `Next: ${ruleName(rule)} to ${to}; ${plural(open.length, 'gate is', 'gates are')} waiting for time or for migrate run.`;
   return `Next: ${ruleName(rule)} to ${to}, which ${stopping === 1 ? 'one gate stops' : `${stopping} gates stop`}.`;
 }

@@ -2,9 +2,10 @@ import type { ComponentChildren } from 'preact';
 import { problemKinds } from '../../../migration/status-troubles.ts';
 import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
-import { counted, ruleName } from './format.ts';
+import { ruleName } from './format.ts';
 import type { RuleChecks } from './rule-checks.ts';
 import type { Rule, View } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 /** Something that is wrong, or that somebody has to decide. It is shown once, and as long as its cause lasts. */
 export interface Notice {
@@ -67,12 +68,12 @@ function addDifferences(
   if (ofReads > 0)
     add(
       title,
-      `${counted(ofReads, 'read')} got another result at Consul than at the gateways. The report has samples.`,
+      `${plural(ofReads, 'read')} got another result at Consul than at the gateways. The report has samples.`,
     );
   if (ofEntries > 0)
     add(
       title,
-      `${counted(ofEntries, 'entry', 'entries')} differed in the last full comparison. Verify lists them.`,
+      `${plural(ofEntries, 'entry', 'entries')} differed in the last full comparison. Verify lists them.`,
     );
 }
 

@@ -1,8 +1,9 @@
 import type { ComponentChildren } from 'preact';
 import { Chip } from '../parts/chip.tsx';
 import { visible } from '../parts/text.ts';
-import { ago, counted } from './format.ts';
+import { ago } from './format.ts';
 import type { View } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 export type OverviewOrder = 'plan' | 'pause' | 'resume' | 'rehearse';
 
@@ -41,7 +42,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
         {source !== null && (
           <p class="hint">
             Cluster <code>{visible(source.id)}</code>
-            {(source.timeline ?? 0) > 0 && `, restored ${counted(source.timeline ?? 0, 'time')}`}
+            {(source.timeline ?? 0) > 0 && `, restored ${plural(source.timeline ?? 0, 'time')}`}
           </p>
         )}
       </Card>
@@ -116,7 +117,7 @@ function Sessions({ gateways }: Pick<View, 'gateways'>) {
     <Card name="Sessions">
       <p class="value">{modes.length === 0 ? 'not known' : modes.join(', ')}</p>
       <p class="hint">
-        {counted(Math.max(0, ...told.map(({ paired }) => paired)), 'session is', 'sessions are')} paired
+        {plural(Math.max(0, ...told.map(({ paired }) => paired)), 'session is', 'sessions are')} paired
       </p>
       {problems.map((problem) => (
         <p key={problem} class="hint">

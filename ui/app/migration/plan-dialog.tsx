@@ -3,9 +3,10 @@ import { Dialog } from '../parts/dialog.tsx';
 import { Trouble } from '../parts/loaded.tsx';
 import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
-import { bytes, count, counted, duration } from './format.ts';
+import { bytes, count, duration } from './format.ts';
 import { fields, list, number, text, texts, type Fields } from './json-fields.ts';
 import { useMigrationAnswer } from './orders.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 /** What there is to be moved, and what stands in the way. */
 export function PlanDialog({ onClose }: { readonly onClose: () => void }) {
@@ -82,7 +83,7 @@ function Plan({ plan }: { readonly plan: Fields }) {
         <Fact
           name="Services"
           value={count(number(plan['services']))}
-          more={`on ${counted(number(plan['nodes']) ?? 0, 'node')}`}
+          more={`on ${plural(number(plan['nodes']) ?? 0, 'node')}`}
         />
         <Fact name="Sessions" value={count(number(plan['sessions']))} />
         <Fact name="First copy" value={`about ${duration(number(plan['backfillMsEstimated']))}`} />

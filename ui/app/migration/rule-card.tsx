@@ -1,12 +1,13 @@
 import { Chip } from '../parts/chip.tsx';
 import { visible } from '../parts/text.ts';
-import { ago, bytes, count, counted, duration, rate, ruleName } from './format.ts';
+import { ago, bytes, count, duration, rate, ruleName } from './format.ts';
 import { NextSteps } from './gates.tsx';
 import type { History } from './history.ts';
 import { Fact } from './plan-dialog.tsx';
 import type { RuleChecks } from './rule-checks.ts';
 import { Sparkline } from './sparkline.tsx';
 import { meanings, phases, type Rule } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 export function ruleKey({ kind, prefix }: { readonly kind: string; readonly prefix: string }): string {
   return `${kind} ${prefix}`;
@@ -99,7 +100,7 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
           aria-label={`Contested keys of ${name}`}
           onClick={() => onOrder({ kind: 'contested' })}
         >
-          {counted(contested, 'contested key')}…
+          {plural(contested, 'contested key')}…
         </button>
       )}
       {rule.phase > 0 && (
@@ -183,7 +184,7 @@ function Figures({ rule, checks, history }: RuleProps) {
       {repairs.keys > 0 && (
         <Fact
           name="To be repaired"
-          value={counted(repairs.keys, 'key')}
+          value={plural(repairs.keys, 'key')}
           more={`oldest ${duration(repairs.oldestMs)}`}
         />
       )}
@@ -191,7 +192,7 @@ function Figures({ rule, checks, history }: RuleProps) {
         <>
           <Fact
             name="Reverse replication backlog"
-            value={counted(reverse.pending, 'key')}
+            value={plural(reverse.pending, 'key')}
             more={
               <Sparkline series={history.of(`back ${key}`)} label="Keys that wait, over the last minutes" />
             }
@@ -207,7 +208,7 @@ function Mismatches({ reads }: { readonly reads: NonNullable<RuleChecks['reads']
   const { compared, persistent, transient, open, kinds } = reads;
   const more = [
     ...kinds.map(([kind, many]) => `${visible(kind)} ${count(many)}`),
-    `in ${counted(compared, 'compared read')}`,
+    `in ${plural(compared, 'compared read')}`,
     transient !== null && transient > 0 && `${count(transient)} cleared`,
     open > 0 && `${count(open)} being checked again`,
   ];
@@ -227,7 +228,7 @@ function Sweep({ sweep }: { readonly sweep: NonNullable<RuleChecks['sweep']> }) 
     <Fact
       name="Everything compared"
       value={ago(atMs)}
-      more={failure === null ? `${counted(compared ?? 0, 'entry', 'entries')}, ${result}` : visible(failure)}
+      more={failure === null ? `${plural(compared ?? 0, 'entry', 'entries')}, ${result}` : visible(failure)}
     />
   );
 }

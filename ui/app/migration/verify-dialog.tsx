@@ -1,9 +1,10 @@
 import { visible } from '../parts/text.ts';
 import { Confirm, type DialogProps } from './confirm.tsx';
-import { count, counted, duration, ruleName } from './format.ts';
+import { count, duration, ruleName } from './format.ts';
 import { fields, number, text, texts } from './json-fields.ts';
 import { Fact } from './plan-dialog.tsx';
 import type { Rule } from './status.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 const keysMax = 20;
 
@@ -37,7 +38,7 @@ function comparison(body: unknown, isCatalog: boolean) {
   const compared = number(result['compared']) ?? 0;
   const different = compared - (number(result['equal']) ?? 0);
   const names = texts(result[isCatalog ? 'entries' : 'keys']);
-  const what = isCatalog ? counted(compared, 'entry', 'entries') : counted(compared, 'key');
+  const what = isCatalog ? plural(compared, 'entry', 'entries') : plural(compared, 'key');
   const took = `(${duration(number(result['tookMs']))})`;
   if (failure !== null) return { said: `Not known: ${failure} ${took}` };
   if (different === 0) return { said: `${what}, the same on both sides ${took}` };

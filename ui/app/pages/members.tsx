@@ -4,8 +4,9 @@ import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { Chip } from '../parts/chip.tsx';
 import { List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
-import { plural, visible, zoneName } from '../parts/text.ts';
+import { visible, zoneName } from '../parts/text.ts';
 import { Copies } from '../parts/copies.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 export function MembersPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status');

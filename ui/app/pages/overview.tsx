@@ -7,13 +7,14 @@ import { CutCosts } from '../parts/cut-costs.tsx';
 import { Link } from '../parts/link.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { Prose } from '../parts/prose.tsx';
-import { plural, visible, zoneName } from '../parts/text.ts';
+import { visible, zoneName } from '../parts/text.ts';
 import { useRights } from '../rights.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 import { migrationProblems, textsOf, unreadMigration } from '../../../migration/status-troubles.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
 import { StartPage } from './start.tsx';
 import { FailingServices, useFailingServices } from '../parts/failing-services.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 const statusEveryMs = 1000;
 

@@ -17,7 +17,7 @@ import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { MetaList, Tags } from '../parts/meta.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
 import { useParameter } from '../place.ts';
 import {
   type CheckHistory,
@@ -25,6 +25,7 @@ import {
   deservesALook,
   useCheckHistory,
 } from '../parts/check-history.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 /** Whether a search is an expression of Consul's filters, such as `Service.Meta.team == web`. */
 const isExpression = (text: string): boolean => /==|!=|\s(in|contains|matches|is)\s/.test(text);

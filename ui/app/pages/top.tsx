@@ -3,7 +3,8 @@ import { useLive } from '../live.ts';
 import { type Column, List } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { Notes } from '../parts/prose.tsx';
-import { plural, visible } from '../parts/text.ts';
+import { visible } from '../parts/text.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 const everyMs = 2000;
 

@@ -1,7 +1,8 @@
 import type { Copy } from '../consul.ts';
 import { Chip } from './chip.tsx';
 import { List } from './list.tsx';
-import { plural, visible } from './text.ts';
+import { visible } from './text.ts';
+import { plural } from '../../../compat/text/format.ts';
 
 /** What this datacenter follows of others. Shows nothing if it follows none. */
 export function Copies({ copies = [] }: { readonly copies: readonly Copy[] | undefined }) {

@@ -3,8 +3,9 @@ import { type Live, useLive } from '../live.ts';
 import { useCheckHistory } from './check-history.tsx';
 import { StatusChip, worstFirst, worstOf } from './health.tsx';
 import { Link } from './link.tsx';
-import { plural, visible } from './text.ts';
+import { visible } from './text.ts';
 import { Since } from './time.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 const shownMax = 10;
 /** The start page stays open for hours, and each answer is made of the whole catalog. */

@@ -1,8 +1,8 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { useRights } from '../rights.ts';
-import { plural } from './text.ts';
 import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
+import { plural } from '../../../compat/text/format.ts';
 
 /** A browser shows so many rows at once without a pause. */
 const rowsMax = 200;

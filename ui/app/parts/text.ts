@@ -8,10 +8,6 @@ export function visible(text: string): string {
   return text.replaceAll(hidden, (char) => `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`);
 }
 
-export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${count.toLocaleString('en')} ${count === 1 ? one : many}`;
-}
-
 export function zoneName({ Prefix, ExternalNodes }: Zone, all: readonly Zone[]): string {
   if (ExternalNodes) return 'External nodes';
   if (Prefix !== '') return visible(Prefix);

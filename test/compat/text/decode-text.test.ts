@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
-import { decodeText } from '../../src/kernel/decode-text.ts';
+import { decodeText } from '../../../compat/text/decode-text.ts';
 
-const shown = '{"name":"café 😀"}';
+const shown = '{"name":"café 😀 \ufffd"}';
 const utf16 = Buffer.from(`\ufeff${shown}`, 'utf16le');
 
 test.each([
