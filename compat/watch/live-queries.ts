@@ -1,4 +1,5 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { Answer, AnswerSteps, Read, StoredBody } from '../wire/http.ts';
 import { KeptPages } from './kept-pages.ts';
@@ -33,6 +34,8 @@ export interface LiveQueriesOptions {
   /** For waking blocking queries. Default: `scheduler`. */
   readonly wakeScheduler?: Scheduler;
   readonly onDefect: (error: unknown) => void;
+  /** See `UnfinishedWrites.untilChanged`. A blocking query is evaluated after each commit, without a freshness check. */
+  readonly untilWhole?: (scopes: readonly ReadScope[]) => Promise<void> | undefined;
 }
 
 /** Estimated memory for an answer besides its body. Guess. */
@@ -47,6 +50,7 @@ export class LiveQueries {
   readonly #view: ReadView;
   readonly #memo: Memo<SharedAnswer>;
   readonly #pages: KeptPages;
+  readonly #untilWhole: LiveQueriesOptions['untilWhole'];
 
   constructor({
     view,
@@ -56,7 +60,9 @@ export class LiveQueries {
     scheduler,
     wakeScheduler = scheduler,
     onDefect,
+    untilWhole,
   }: LiveQueriesOptions) {
+    this.#untilWhole = untilWhole;
     this.storeBody = storeBody;
     this.#view = view;
     this.#pages = new KeptPages(pagesBytesMax);
@@ -92,6 +98,8 @@ export class LiveQueries {
       // The URL is kept as it came, decoded, and in the key.
       size: 4 * requestBytes,
       evaluate: (dependencies, isAbandoned) => {
+        const unfinished = read.scope && !isAbandoned() && this.#untilWhole?.([read.scope]);
+        if (unfinished) return unfinished.then(() => query.evaluate(dependencies, isAbandoned));
         const answer = read.evaluate(this.#view, dependencies, this.#pages);
         return 'body' in answer ? { answer } : this.storeBody(answer, isAbandoned);
       },

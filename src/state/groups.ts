@@ -1,3 +1,5 @@
+import { must } from '../kernel/assert.ts';
+import { bytesEqual } from '../kernel/codec.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
 import { lanes, seatLanes } from '../kernel/stamp.ts';
 import { creatorTerm, Kind } from './kinds.ts';
@@ -32,6 +34,8 @@ export interface GroupValue {
   readonly leaderId: string;
   /** Set from the first part of a restore until its last one: the ballot in which it began. */
   readonly restoreBallot?: number;
+  /** The group's latest write of keys that took several batches. */
+  readonly unfinished?: Unfinished;
   /** Set once the group is dissolved: node id of the gateway that has its sessions. */
   readonly heirId?: string;
 }
@@ -57,6 +61,19 @@ export interface GroupResize {
 }
 
 export type GroupCommand = GroupCreate | GroupDissolve | GroupResize;
+
+/** The keys that readers must not see yet: see compat/fleet/unfinished-writes.ts. */
+export interface Unfinished {
+  /** Without `endSeq`, the mark counts only in this ballot. The next leader sets it again if it continues the write. */
+  readonly ballot: number;
+  /** Set in the last batch. That entry may overtake others, so the write is whole where the log has no gap up to this seq. */
+  readonly endSeq?: number;
+  /** Trees that are being deleted, and the other keys of their transaction. */
+  readonly prefixes: readonly string[];
+  readonly keys: readonly string[];
+  /** Ended sessions whose locks are being released. */
+  readonly sessions: readonly string[];
+}
 
 /** The origin of a group's log. It never changes, since a majority knows the log's head. */
 export function groupOrigin(id: string): OriginId {
@@ -132,4 +149,16 @@ export function applyGroupCommand(
     putGroup(scope, { ...group, heirId: command.toNodeId });
     return { keep: true, value: { kind: 'catalog' } };
   });
+}
+
+/** Sets the mark in the register of the scope's group. An empty mark ends the one before. */
+export function markUnfinished(scope: WriteScope, mark: Omit<Unfinished, 'ballot' | 'endSeq'>): void {
+  const held = must(scope.view.get(Kind.group, scope.groupId ?? '')?.value);
+  const group = decodeValue<GroupValue>(held);
+  const isEmpty = mark.prefixes.length + mark.sessions.length === 0;
+  const unfinished = isEmpty
+    ? group.unfinished && { endSeq: scope.nextSeq, ...group.unfinished }
+    : { ...mark, ballot: group.ballot };
+  if (unfinished !== undefined && !bytesEqual(held, encodeValue({ ...group, unfinished })))
+    putGroup(scope, { ...group, unfinished });
 }

@@ -15,14 +15,16 @@ import type { Author } from '../../crdt/log-entry.ts';
 
 /**
  * A large command of a group, which is carried out in one part per batch. In a single batch it would stop the heartbeats for
- * longer than the standbys wait. Other writes, and consistent reads of its keys, wait until the last part is chosen. Renewals do
- * not wait, and other reads can see the parts.
+ * longer than the standbys wait. Other writes, and reads of the keys that it deletes, wait until the last part is chosen.
+ * Renewals do not wait. Only consistent reads wait for a restore.
  */
 export interface Job {
   /** Writes the next part. Returns whether it was the last one. */
   next(scope: WriteScope): boolean;
   /** Whether it may change keys that begin with this prefix. */
   changes(prefix: string): boolean;
+  /** The trees that it deletes, and the other keys that it writes. Undefined for a restore. */
+  readonly trees?: { readonly prefixes: readonly string[]; readonly keys: readonly string[] };
   /** Of the command. It is final after the first part, except for a restore. */
   readonly outcome: CommandOutcome;
   /** What a later leader needs to resume the job after the latest part (`resumeJob`). Null if no other server can resume it. */
@@ -91,6 +93,10 @@ class TreeDeletion implements Job {
     );
   }
 
+  get trees(): NonNullable<Job['trees']> {
+    return { prefixes: this.#whole.prefixes, keys: this.#whole.kept };
+  }
+
   get memo(): Uint8Array {
     return encode(this.#left);
   }
@@ -130,6 +136,7 @@ function txnJob(txn: AuthoredCommand<Txn>, prefixes: readonly string[]): Job {
     get memo() {
       return rest.memo;
     },
+    trees: rest.trees,
     changes: (prefix) => rest.changes(prefix),
     next: (scope) => {
       if (outcome !== undefined) return rest.next(scope);

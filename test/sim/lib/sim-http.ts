@@ -30,7 +30,9 @@ export function simHttp(
   options: Pick<DispatcherOptions, 'context' | 'onDefect'> & Partial<DispatcherOptions>,
 ): SimHttp {
   const { loop, port, machine } = gateway.process;
-  const live = liveQueriesOf(options.context.view);
+  const live = liveQueriesOf(options.context.view, {
+    untilWhole: (scopes) => port.unfinished.untilChanged(scopes),
+  });
   loop.onCommit((touched) => live.touch(touched));
   const dispatcher = new Dispatcher({
     routes: routeTable,
@@ -83,6 +85,7 @@ export function contextOf(
       confirm: (scope) => port.confirm(scope),
       catchUp: (scopes) => port.catchUp(scopes),
       locks: port.locks,
+      unfinished: port.unfinished,
       copyOfConsul,
     }),
     fleetMs: port.clock.fleetMs,

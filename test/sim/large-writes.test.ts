@@ -1,0 +1,106 @@
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { must } from '../../src/kernel/assert.ts';
+import type { Command } from '../../src/state/command.ts';
+import { Kind } from '../../src/state/kinds.ts';
+import { kvOp, register } from '../node/machine.ts';
+import type { SimGateway } from './lib/gateway.ts';
+import { creating, eu, ThreeRegions, us, withhold } from './lib/three-regions.ts';
+
+// The group of eu changes 2,000 keys with one command, which takes it several batches.
+
+const count = 2000;
+const session = '00000000-0000-4000-8000-000000000001';
+let world: ThreeRegions;
+
+beforeEach(async () => {
+  world = await ThreeRegions.start([true, false, false]);
+  const { quiet } = world;
+  await quiet.do(world.actor(eu), register('n1'));
+  await quiet.do(world.actor(eu), creating(session, 'n1', { ttl: '', behavior: 'delete' }));
+  for (let from = 0; from < count; from += 100) {
+    const ops = Array.from({ length: 100 }, (_, n) => ({
+      ...kvOp('lock', `routes/old${from + n}`),
+      session,
+    }));
+    await quiet.do(world.actor(eu), { kind: 'txn', ops });
+  }
+  await quiet.pass(2000);
+});
+afterEach(() => world.close());
+
+const countOf = (text: string): number => (text === '' ? 0 : (JSON.parse(text) as unknown[]).length);
+const left = ({ store }: SimGateway): number => [...store.live(Kind.kv)].length;
+
+/** Collects the numbers of keys that a watcher and a polling reader get at a gateway, until `isOver`. */
+function observe(gateway: SimGateway, mode: string, isOver: () => boolean): Set<number> {
+  const http = world.httpAt(gateway);
+  const seen = new Set<number>();
+  const read = (index: string, isWatch: boolean): void =>
+    void http('GET', `/v1/kv/routes/?keys&${mode}&wait=1s&index=${index}`).then(
+      ({ status, text, headers }) => {
+        if (status !== 500) seen.add(countOf(text));
+        const shown = isWatch ? (headers['x-consul-index'] ?? '0') : '0';
+        if (!isOver()) world.quiet.fleet.queue.after(2, () => read(shown, isWatch));
+      },
+    );
+  read('0', true);
+  read('0', false);
+  return seen;
+}
+
+const replacement: Command = {
+  kind: 'txn',
+  ops: [kvOp('delete-tree', 'routes/'), kvOp('set', 'routes/new')],
+};
+
+test.each<[string, Command, number]>([
+  ['a transaction that replaces a tree', replacement, 1],
+  ['the deletion of a tree', { kind: 'kv-delete-tree', prefix: 'routes/' }, 0],
+  ['the end of a session', { kind: 'session-destroy', id: session }, 0],
+])('readers in the region see the state before or after %s, and none between', async (_, command, after) => {
+  let isOver = false;
+  const seen = world.of(eu).map((gateway, at) => observe(gateway, at === 1 ? 'stale' : '', () => isOver));
+  await world.quiet.pass(20);
+  await world.quiet.do(world.actor(eu), command);
+  await world.quiet.until(() => seen.every((each) => each.has(after)));
+  isOver = true;
+  expect(seen).toEqual(seen.map(() => new Set([count, after])));
+});
+
+test('so do readers in another region', async () => {
+  let isOver = false;
+  const seen = observe(must(world.of(us)[0]), '', () => isOver);
+  await world.quiet.pass(20);
+  await world.quiet.do(world.actor(eu), replacement);
+  await world.quiet.until(() => seen.has(1));
+  isOver = true;
+  expect(seen).toEqual(new Set([count, 1]));
+});
+
+test('a failover in the middle shows no part either', async () => {
+  const leader = world.actor(eu);
+  const standby = must(world.of(eu).find((each) => each !== leader));
+  let isOver = false;
+  const seen = observe(standby, 'stale', () => isOver);
+  await world.quiet.pass(20);
+  void world.quiet.send(leader, replacement);
+  while (left(standby) === count) await world.quiet.pass(1);
+  leader.crash('killed');
+  expect(left(standby)).toBeGreaterThan(1);
+  await world.quiet.until(() => seen.has(1));
+  isOver = true;
+  expect(seen).toEqual(new Set([count, 1]));
+});
+
+test('other keys do not wait meanwhile, and a part that never arrives stops no read in another region', async () => {
+  const far = must(world.of(us)[0]);
+  const http = world.httpAt(far);
+  withhold([far], 'routes/old999');
+  await world.quiet.do(world.actor(eu), replacement);
+  await world.quiet.pass(100);
+  const served: string[] = [];
+  for (const path of ['routes/?keys', 'other'])
+    void http('GET', `/v1/kv/${path}`).then(() => served.push(path));
+  await world.quiet.until(() => served.length === 2);
+  expect([served, left(far) > 1 && left(far) < count]).toEqual([['other', 'routes/?keys'], true]);
+});
