@@ -18,6 +18,7 @@ import {
 } from '../wire/catalog-shapes.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
+import { ambiguousField } from '../wire/repeated-field.ts';
 import type { Route } from './route.ts';
 
 function form(shape: Shape, failed = 'Request decode failed'): BodyForm {
@@ -50,9 +51,9 @@ const aclTakeOver = struct(`First Last DryRun Pause Total Policies Roles Tokens 
 type Forms = Readonly<Record<string, BodyForm>>;
 
 export const consulBodyForms: Forms = {
-  'PUT /v1/txn': form(transaction, 'Failed to parse body'),
+  'PUT /v1/txn': { ...form(transaction, 'Failed to parse body'), deletes: true },
   'PUT /v1/catalog/register': { ...form(catalogRegistration), explainsNamespace: true },
-  'PUT /v1/catalog/deregister': { ...form(catalogDeregistration), explainsNamespace: true },
+  'PUT /v1/catalog/deregister': { ...form(catalogDeregistration), explainsNamespace: true, deletes: true },
   'PUT /v1/agent/service/register': form(agentService),
   'PUT /v1/agent/check/register': form(agentCheck),
   'PUT /v1/agent/check/update/': form(struct('Status Output')),
@@ -88,7 +89,7 @@ export const ownBodyForms: Forms = {
   ),
 };
 
-/** Refuses a body with a field that its route does not know. Other errors in a body are left to the route. */
+/** Refuses a body with a field that its route does not know, or that would get lost. Other errors in a body are left to the route. */
 export function unknownFieldRefusal(
   { method, body }: ApiRequest,
   { path }: Route,
@@ -97,6 +98,14 @@ export function unknownFieldRefusal(
   const known = body.length === 0 ? undefined : forms[`${method} ${path}`];
   if (known === undefined) return undefined;
   const parsed = decodeJsonBody(body);
-  const problem = parsed.ok ? unknownFieldProblem(parsed.value, known) : undefined;
-  return problem === undefined ? undefined : failure(400, problem);
+  if (!parsed.ok) return undefined;
+  const problem = unknownFieldProblem(parsed.value, known);
+  if (problem !== undefined) return failure(400, problem);
+  const repeated = known.deletes && ambiguousField(new TextDecoder().decode(body));
+  return repeated === undefined
+    ? undefined
+    : failure(
+        400,
+        `${known.failed}: the field ${JSON.stringify(repeated)} is repeated in one object. Send it once`,
+      );
 }

@@ -59,6 +59,8 @@ export interface BodyForm {
   readonly failed: string;
   /** The error about a field `Namespace` adds that it belongs to Consul Enterprise. */
   readonly explainsNamespace?: true;
+  /** The request deletes more if a field is missing, so a field must not get lost by being repeated. */
+  readonly deletes?: true;
 }
 
 /** Consul's error text if a body has an unknown field. */

@@ -82,6 +82,28 @@ describe('with ACLs', () => {
     );
   });
 
+  test.each([
+    ['txn', '[{"KV":{"Key":"tmp/"},"KV":{"Verb":"delete-tree"}}]', 'KV'],
+    ['txn', '[{"KV":{"Key":"tmp/"},"kv" : {"Verb":"delete-tree"}}]', 'kv'],
+    ['txn', '[{"KV":{"Verb":"delete-tree","Key":"tmp/","K\\u0065y":null}}]', 'Key'],
+    ['txn', '[{"KV":{"Verb":"delete-tree","Key":"","key":"","Key":"tmp/"}}]', 'Key'],
+    ['catalog/deregister', '{"Node":"kept","ServiceID":"web","ServiceID":null}', 'ServiceID'],
+  ])('%s refuses %s, where Consul would keep the earlier value', async (route, body, name) => {
+    await send(gateway.url, 'PUT /v1/kv/kept', 1);
+    await send(gateway.url, 'PUT /v1/catalog/register', { Node: 'kept', Address: '10.0.0.1' });
+    const answer = await fetch(`${gateway.url}/v1/${route}`, { method: 'PUT', body });
+    expect(`${answer.status} ${await answer.text()}`).toMatch(new RegExp(`^400 .*"${name}" is repeated`));
+    expect(await (await fetch(`${gateway.url}/v1/kv/kept?raw`)).text()).toBe('1');
+    expect(await (await fetch(`${gateway.url}/v1/catalog/node/kept`)).json()).not.toBeNull();
+  });
+
+  test('a transaction may repeat a string, and have text after its end', async () => {
+    const set = '{"KV":{"Verb":"set","Key":"first","Key":"last"}}';
+    const body = ` [${set},${set}] {"a":{},"a":{},"\\x":`;
+    expect((await fetch(`${gateway.url}/v1/txn`, { method: 'PUT', body })).status).toBe(200);
+    expect((await fetch(`${gateway.url}/v1/kv/last`)).status).toBe(200);
+  });
+
   test("the deregistration of a peer's node does not remove the node of this datacenter with its name", async () => {
     await send(gateway.url, 'PUT /v1/catalog/register', { Node: 'db', Address: '10.0.0.1' });
     const answer = await send(gateway.url, 'PUT /v1/catalog/deregister', { Node: 'db', PeerName: 'other' });
