@@ -14,9 +14,9 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     regions: 'scripts/sim-regions.ts',
   },
   chaos: {
-    migration: 'scripts/migration-chaos.ts',
     'hasty-operator': 'bench/drills/hasty/run.ts',
     endurance: 'scripts/endurance.ts',
+    'reaped-tombstones': 'scripts/reaped-tombstones.ts',
     regions: 'bench/drills/regions/run.ts',
     cut: 'bench/drills/cut/run.ts',
   },

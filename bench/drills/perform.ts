@@ -5,7 +5,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { type FleetOptions, ReferenceFleet } from '../../test/support/reference/fleet.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { Clients } from './clients/clients.ts';
-import { counted } from './clients/observations.ts';
+import { counted, electionsOfConsul } from './clients/observations.ts';
 import { type Drill, log, type Outcome, type Scene } from './drill.ts';
 import { drills } from './drills.ts';
 import { leaderOf } from './leader.ts';
@@ -112,6 +112,7 @@ async function perform(drill: Drill): Promise<Outcome> {
     ledger.longestPauseMs(kind, fromMs, performance.now());
   const pauseMs = { server: pauseOf('server'), host: pauseOf('host'), balancer: pauseOf('balancer') };
   await seen.stop();
+  seen.allowElections(electionsOfConsul(machines.map((machine) => machine.output()).join('')));
   writeFileSync(join(directory, 'history.json'), await clients.audit(checker));
   return {
     pauseMs,

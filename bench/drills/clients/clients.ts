@@ -39,6 +39,7 @@ export class Clients {
   readonly #users: Users;
   readonly #pace: Pace;
   readonly #balancers: readonly Place[];
+  readonly #places = new Map<Member, Place>();
   readonly #counter = new Counter(this.seen);
   readonly history: History;
   #isRestored = false;
@@ -48,7 +49,14 @@ export class Clients {
     [this.#users, this.#pace] = [users, pace];
     this.ledger = new Ledger(this.seen, pace.writeEveryMs, pace.readsPerWrite);
     this.discovery = new Discovery(this.seen, hosts);
-    this.history = new History(this.seen, () => (servers.length > 0 ? servers : hosts).filter(isInEu));
+    this.history = new History(
+      this.seen,
+      () =>
+        (servers.length > 0 ? servers : hosts)
+          .filter(isInEu)
+          .map((machine) => ({ ...this.placeOf(machine), client: machine.api })),
+      1,
+    );
     this.#balancers =
       balancerUrl === undefined
         ? []
@@ -64,13 +72,15 @@ export class Clients {
 
   placeOf(machine: Member): Place {
     const { name, region, isServer } = machine;
-    return {
+    const place = this.#places.get(machine) ?? {
       name,
       region,
       machine,
       kind: isServer ? 'server' : 'host',
       client: machine.client(this.#users.token),
     };
+    this.#places.set(machine, place);
+    return place;
   }
 
   /** Resolves when all locks are held, and every client has had a good response. */
@@ -90,7 +100,13 @@ export class Clients {
     await Promise.all([
       ...hosts.map((place) => holdLock(this.seen, place, rivalOf(place))),
       ...balancers.map((place) => holdLock(this.seen, place, first)),
-      ...['a', 'b', 'c'].map((name) => this.history.addClient(name, first, this.#pace.thinkMs)),
+      ...['a', 'b', 'c'].map(async (name) => {
+        const { ID } = await first.client.json<{ ID: string }>('/v1/session/create', {
+          Checks: [],
+          NodeChecks: [],
+        });
+        this.history.addClient(name, ID, this.#pace.thinkMs);
+      }),
     ]);
     await this.untilServed(60_000);
     this.seen.failures.length = 0;

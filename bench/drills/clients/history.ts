@@ -2,12 +2,13 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Rng } from '../../../test/sim/lib/rng.ts';
-import { runCommand } from '../../../test/support/agent-process.ts';
-import { Recorder } from '../../../test/support/history/history.ts';
-import type { Member, Observations, Place } from './observations.ts';
+import { projectRoot, runCommand } from '../../../test/support/agent-process.ts';
+import { type Operation, Recorder } from '../../../test/support/history/history.ts';
+import type { Observations, Place } from './observations.ts';
 
 type Call =
-  | { readonly kind: 'read' }
+  | { readonly kind: 'read'; readonly isConsistent: boolean }
+  | { readonly kind: 'delete' }
   | { readonly kind: 'put'; readonly value: string }
   | { readonly kind: 'cas'; readonly value: string; readonly expected: string }
   | { readonly kind: 'acquire' | 'release'; readonly value: string; readonly session: string };
@@ -25,44 +26,48 @@ const nowUs = (): number => Math.round(performance.now() * 1000);
 export function buildChecker(directory: string): string {
   const checker = join(directory, 'porcupine');
   execFileSync('go', ['build', '-buildvcs=false', '-o', checker, '.'], {
-    cwd: join(import.meta.dirname, '../porcupine'),
+    cwd: join(projectRoot(), 'bench/drills/porcupine'),
   });
   return checker;
 }
 
-/** Clients that share a few keys and locks, and send each request to any server. Porcupine checks what they were told. */
+/**
+ * Clients that share a few keys and locks, and send each request to any place in the owner's region. Porcupine checks what they were
+ * told, also by default reads.
+ */
 export class History {
   /** While a step changes indexes, a `?cas=` may get `false` although its key is unchanged. That has no effect, and is not recorded. */
   indexesMayChange = false;
   readonly #seen: Observations;
-  readonly #servers: () => readonly Member[];
+  readonly #places: () => readonly Place[];
+  /** The other reads are default reads. */
+  readonly #consistentShare: number;
   readonly #recorder = new Recorder<Call, Result>();
 
-  constructor(seen: Observations, servers: () => readonly Member[]) {
+  constructor(seen: Observations, places: () => readonly Place[], consistentShare: number) {
+    this.#consistentShare = consistentShare;
     this.#seen = seen;
-    this.#servers = servers;
+    this.#places = places;
   }
 
-  /** Its session belongs to the host, and has neither TTL nor checks, so that no fault ends it. */
-  async addClient(name: string, host: Place, thinkMs: number): Promise<void> {
-    const request = { Checks: [], NodeChecks: [] };
-    const { ID: session } = await host.client.json<{ ID: string }>('/v1/session/create', request);
+  /** No fault may end the session. */
+  addClient(name: string, session: string, thinkMs: number): void {
     const rng = new Rng(name);
+    const anywhere = (): Place => rng.pick(this.#places());
     let count = 0;
     this.#seen.repeat(thinkMs, async () => {
       const key = `eu/history/${Math.floor(performance.now() / keyLifeMs)}`;
-      const [server, value] = [rng.pick(this.#servers()), `${name}-${count++}`];
-      const kind = rng.pick(['read', 'put', 'cas', 'acquire', 'release'] as const);
-      if (kind === 'read') await this.#read(server, key);
-      else if (kind === 'put') await this.#write(server, key, { kind, value });
+      const value = `${name}-${count++}`;
+      const kind = rng.pick(['put', 'delete', 'cas', 'acquire', 'release'] as const);
+      if (kind === 'put') await this.#write(anywhere(), key, { kind, value });
+      else if (kind === 'delete') await this.#write(anywhere(), key, { kind });
       else if (kind !== 'cas')
-        await this.#write(server, key, { kind, value, session }, `?${kind}=${session}`);
-      else {
-        // As behind a load balancer, the index may be another server's.
-        const read = await this.#read(rng.pick(this.#servers()), key);
-        if (read !== undefined)
-          await this.#write(server, key, { kind, value, expected: read.value }, `?cas=${read.index}`);
-      }
+        await this.#write(anywhere(), key, { kind, value, session }, `?${kind}=${session}`);
+      // A read at once after the write is the likeliest to be stale.
+      const read = await this.#read(anywhere(), key, rng.chance(this.#consistentShare));
+      // As behind a load balancer, the index may be another server's.
+      if (kind === 'cas' && read !== undefined)
+        await this.#write(anywhere(), key, { kind, value, expected: read.value }, `?cas=${read.index}`);
     });
   }
 
@@ -70,8 +75,12 @@ export class History {
   async check(checker: string): Promise<string> {
     // These reads would show a lost write.
     for (const key of new Set(this.#recorder.operations().map((operation) => operation.key)))
-      await Promise.all(this.#servers().map((server) => this.#read(server, key)));
-    const stdin = JSON.stringify(this.#recorder.operations());
+      await Promise.all(this.#places().map((place) => this.#read(place, key, true)));
+    const mayBeStale = ({ call, completedAt }: Operation<Call, Result>): boolean =>
+      call.kind === 'read' &&
+      !call.isConsistent &&
+      this.#seen.isInElection(performance.timeOrigin + completedAt / 1000);
+    const stdin = JSON.stringify(this.#recorder.operations().filter((each) => !mayBeStale(each)));
     const { code, stdout, stderr } = await runCommand(checker, [], { stdin });
     if (code !== 0) {
       const lines = `${stdout}${stderr}`.trim().split('\n');
@@ -81,10 +90,14 @@ export class History {
   }
 
   /** Returns undefined without a response. */
-  async #read({ name, api }: Member, key: string): Promise<{ value: string; index: number } | undefined> {
-    const id = this.#recorder.invoke(name, key, { kind: 'read' }, nowUs());
-    const response = await api
-      .get(`/v1/kv/${key}?consistent`, AbortSignal.timeout(timeoutMs))
+  async #read(
+    { name, client }: Place,
+    key: string,
+    isConsistent: boolean,
+  ): Promise<{ value: string; index: number } | undefined> {
+    const id = this.#recorder.invoke(name, key, { kind: 'read', isConsistent }, nowUs());
+    const response = await client
+      .get(`/v1/kv/${key}${isConsistent ? '?consistent' : ''}`, AbortSignal.timeout(timeoutMs))
       .catch(() => undefined);
     if (response?.status !== 200 && response?.status !== 404) {
       this.#recorder.refused(id);
@@ -101,16 +114,17 @@ export class History {
   }
 
   async #write(
-    { name, api }: Member,
+    { name, client }: Place,
     key: string,
-    call: Call & { value: string },
+    call: Exclude<Call, { kind: 'read' }>,
     query = '',
   ): Promise<void> {
     const id = this.#recorder.invoke(name, key, call, nowUs());
     try {
-      const { status, text } = await api.put(
+      const { status, text } = await client.ask(
+        call.kind === 'delete' ? 'DELETE' : 'PUT',
         `/v1/kv/${key}${query}`,
-        call.value,
+        call.kind === 'delete' ? '' : call.value,
         AbortSignal.timeout(timeoutMs),
       );
       const applied = text.trim() === 'true';

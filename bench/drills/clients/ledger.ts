@@ -29,8 +29,7 @@ export class Ledger {
       for (readsDue += this.#readsPerWrite; readsDue >= 1;) {
         readsDue -= 1;
         const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
-        if (read !== undefined && read.text !== key)
-          this.#seen.wrong.push(`${place.name} missed its own write ${key} at ${new Date().toISOString()}`);
+        if (read !== undefined && read.text !== key) this.#seen.missed(place, `its own write ${key}`);
       }
     };
     let count = 0;
@@ -68,7 +67,7 @@ export class Ledger {
   }
 
   /** The acknowledged keys below the prefix that the server's own copy lacks, or has with another value. */
-  async missingAt(server: Member, prefix: string): Promise<readonly string[]> {
+  async missingAt(server: Pick<Member, 'api'>, prefix: string): Promise<readonly string[]> {
     const stored = await server.api.keys(`${prefix}/ledger/`, 'recurse&stale');
     return [...this.#acknowledged]
       .filter(([key, value]) => key.startsWith(prefix) && stored.get(key)?.value !== value)

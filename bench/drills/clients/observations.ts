@@ -41,6 +41,14 @@ export function counted(failures: readonly Failure[]): Readonly<Record<string, n
   return counts;
 }
 
+/** The moments in which a server of Consul began or ceased to lead, from the servers' logs. */
+export function electionsOfConsul(logs: string): readonly number[] {
+  const lines = logs.matchAll(
+    /^\s*(\S+) .*agent\.server.*(?:entering leader state|cluster leadership lost)/gm,
+  );
+  return [...lines].map(([, time = '']) => Date.parse(time));
+}
+
 const timeoutMs = 10_000;
 
 /** What all clients of one drill share: the time that they run, and what they noticed. */
@@ -55,6 +63,8 @@ export class Observations {
   readonly doubledLocks: string[] = [];
   /** The longest time for which two clients have believed that they held the same lock. */
   overlapMs = 0;
+  /** When Consul changed its leader, by the wall clock. */
+  readonly #elections: number[] = [];
   readonly #over = new AbortController();
   readonly #running = new Set<Promise<void>>();
 
@@ -90,6 +100,32 @@ export class Observations {
       );
     }
     return undefined;
+  }
+
+  /** Returns whether a write was applied, or undefined if that is not known. */
+  async write(place: Place, method: string, path: string, body = ''): Promise<boolean | undefined> {
+    const response = await this.ask(place, method, path, body);
+    return response && response.status === 200 && response.text.trim() !== 'false';
+  }
+
+  /** Notes a default read that lacked something which an earlier response had shown or acknowledged. */
+  missed(place: Place, what: string): void {
+    this.wrong.push(`${place.name} missed ${what} at ${new Date().toISOString()}`);
+  }
+
+  /**
+   * Allows default reads to be stale within a second of these moments, in which Consul changed its leader. Its old leader serves
+   * them until it notices, and its new one before it has applied the last writes.
+   */
+  allowElections(moments: readonly number[]): void {
+    this.#elections.push(...moments);
+    const isAllowed = (text: string): boolean =>
+      this.isInElection(Date.parse(/ missed .* at (\S+)$/.exec(text)?.[1] ?? ''));
+    this.wrong.push(...this.wrong.splice(0).filter((text) => !isAllowed(text)));
+  }
+
+  isInElection(ms: number): boolean {
+    return this.#elections.some((moment) => Math.abs(ms - moment) < 1000);
   }
 
   failed(place: Place, why: string, beganMs = Date.now()): void {

@@ -124,12 +124,8 @@ export class Day {
     const { seen, discovery } = this.clients;
     const [failures, critical] = [seen.failures.splice(0), [...discovery.wronglyCritical]];
     discovery.wronglyCritical.clear();
-    const wrong = seen.wrong.splice(0);
-    assert.deepEqual(
-      (await losses.responses?.(wrong, this.site)) ?? wrong,
-      [],
-      'wrong responses that the step has not declared',
-    );
+    seen.allowElections((await losses.elections?.(this.site)) ?? []);
+    assert.deepEqual(seen.wrong.splice(0), [], 'wrong responses');
     const unallowed = (await losses.requests?.(failures, this.site)) ?? failures;
     for (const { place, why, endedMs } of unallowed.slice(0, 20))
       console.log(`${new Date(endedMs).toISOString()} ${place.name}: ${why}`);

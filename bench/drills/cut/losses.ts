@@ -6,8 +6,8 @@ import type { Failure } from '../clients/observations.ts';
 export interface Losses {
   /** Returns the failed requests that are not allowed. */
   requests?(failures: readonly Failure[], site: Site): Promise<readonly Failure[]>;
-  /** Returns the wrong responses that are not allowed. */
-  responses?(wrong: readonly string[], site: Site): Promise<readonly string[]>;
+  /** Returns the moments in which Consul changed its leader. Its default reads may then be stale. */
+  elections?(site: Site): Promise<readonly number[]>;
   /** Whether a look-up through dnsmasq may time out. */
   readonly lookUps?: boolean;
   /** Whether a watcher may see a healthy instance as critical. */
@@ -31,15 +31,11 @@ export const inRestarts: Losses = { requests: outsideRestarts };
  * while it hands over its leadership. The only server needs an election as well, and so does any Consul before 1.15.
  */
 export const inRestartsOfConsul: Losses = {
-  // A new leader of Consul serves default reads before it has applied the last writes of the old one.
-  async responses(wrong, { servers }) {
-    const elections = await Promise.all(
+  async elections({ servers }) {
+    const spans = await Promise.all(
       servers.map((each) => spansIn(each, 'entering leader state', 'leadership acquired')),
     );
-    return wrong.filter((text) => {
-      const ms = Date.parse(/missed its own write .* at (.*)/.exec(text)?.[1] ?? '');
-      return !elections.flat().some(({ fromMs }) => Math.abs(ms - fromMs) < 1000);
-    });
+    return spans.flat().map(({ fromMs }) => fromMs);
   },
   async requests(failures, site) {
     const hasElection = site.servers.length === 1 || !consulIsAtLeast('1.15');

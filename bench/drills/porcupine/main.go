@@ -35,6 +35,8 @@ func write(s state, c call) (bool, state) {
 	switch c.Kind {
 	case "put":
 		return true, state{c.Value, s.Session}
+	case "delete":
+		return true, state{}
 	case "cas":
 		return s.Value == c.Expected, state{c.Value, s.Session}
 	case "acquire":

@@ -2,6 +2,7 @@ import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 import { openTcpGate } from '../../support/tcp-gates.ts';
+import { until } from '../../support/until.ts';
 
 const base = '/v1/grapevine/migration';
 /** Too few keys are deleted for the mass-delete breaker to ask. */
@@ -69,7 +70,7 @@ export async function outlastTombstones(log: (text: string) => void): Promise<re
         .until(
           'they have what the source has',
           async () => {
-            const sizes = await Promise.all(fleet.gateways.map((each) => each.keys('app/')));
+            const sizes = await Promise.all(fleet.gateways.map((each) => each.keys('app/', 'recurse&stale')));
             return sizes.every(({ size }) => size <= after.size);
           },
           comesMsMax,
@@ -79,7 +80,8 @@ export async function outlastTombstones(log: (text: string) => void): Promise<re
     }
     // A key that is written again after its tombstone was reaped must come, and no other may change.
     await source.putKey('app/again', 'after');
-    await Promise.all(all.map((gateway) => gateway.untilKey('app/again', 'after', comesMsMax)));
+    for (const gateway of all)
+      await until(async () => (await gateway.key('app/again', 'stale'))?.value === 'after', comesMsMax);
     const last = await source.keys('app/');
     for (const gateway of all) await judge(gateway, 'in the end', last, problems);
     log(`each has the ${last.size} keys of the source: ${problems.length === 0 ? 'nothing found' : 'FOUND'}`);
@@ -117,7 +119,7 @@ async function judge(
   wanted: ReadonlyMap<string, { readonly value: string }>,
   problems: string[],
 ): Promise<void> {
-  const found = await gateway.keys('app/');
+  const found = await gateway.keys('app/', 'recurse&stale');
   const wrong = [...new Set([...wanted.keys(), ...found.keys()])].filter(
     (key) => wanted.get(key)?.value !== found.get(key)?.value,
   );

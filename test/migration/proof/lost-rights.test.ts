@@ -1,6 +1,7 @@
+import { expect, test } from '@jest/globals';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
-import { consulIsAtLeast } from '../../support/real-consul.ts';
+import { consulIsAtLeast, describeRealConsul } from '../../support/real-consul.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 
 const base = '/v1/grapevine/migration';
@@ -10,11 +11,17 @@ const hiddenCount = 40;
 const openCount = 120;
 const passMsMax = 20_000;
 
+describeRealConsul('a gateway whose token loses the permission to read some keys', () => {
+  test('keeps them, and names the problem until the permission is back', async () => {
+    expect(await loseRights()).toEqual([]);
+  });
+});
+
 /**
  * Takes from the gateways' token the right to read some of the keys. A Consul before 1.12 does not say so: its lists only get
- * shorter. No gateway may delete those keys. Answers what is wrong.
+ * shorter. No gateway may delete those keys. Returns what is wrong.
  */
-export async function loseRights(log: (text: string) => void): Promise<readonly string[]> {
+async function loseRights(): Promise<readonly string[]> {
   const acl = { enabled: true, default_policy: 'allow', tokens: { master } };
   const cluster = await SourceCluster.start(1, { config: { acl } });
   let fleet: FleetProcess | undefined;
@@ -56,7 +63,7 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
     }
     const problems: string[] = [];
     const hiddenAt = async (gateway: FleetClient): Promise<number> =>
-      (await gateway.keys('app/hidden/')).size;
+      (await gateway.keys('app/hidden/', 'recurse&stale')).size;
     const check = async (when: string): Promise<void> => {
       for (const gateway of running.gateways) {
         const count = await hiddenAt(gateway);
@@ -67,7 +74,12 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
     /** Resolves once gateways have a new write: then they have seen the source's lists since the call. */
     const pass = async (value: string): Promise<void> => {
       await source.putKey('app/open/0', value);
-      await Promise.all(running.gateways.map((gateway) => gateway.untilKey('app/open/0', value, passMsMax)));
+      for (const gateway of running.gateways)
+        await running.until(
+          'the write is copied',
+          async () => (await gateway.key('app/open/0', 'stale'))?.value === value,
+          passMsMax,
+        );
     };
     await check('before');
     await asMaster('PUT', `/v1/acl/policy/${policy.ID}`, {
@@ -75,7 +87,6 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
       Name: 'gateways',
       Rules: rules('deny'),
     });
-    log('the token may not read app/hidden/ any more');
     await running.until('the source shows the token less', async () => {
       const seen = await source.get(`/v1/kv/app/hidden/?keys&token=${token}`);
       return seen.status !== 200 || (JSON.parse(seen.text) as string[]).length === 0;
@@ -99,13 +110,11 @@ export async function loseRights(log: (text: string) => void): Promise<readonly 
         passMsMax,
       )
       .catch(() => problems.push(`status, gate and report tell of unreadable keys: ${JSON.stringify(told)}`));
-    log(`without rights: ${JSON.stringify(told)}`);
     await asMaster('PUT', `/v1/acl/policy/${policy.ID}`, {
       ID: policy.ID,
       Name: 'gateways',
       Rules: rules('write'),
     });
-    log('it may again');
     await source.ask('DELETE', '/v1/kv/app/hidden/0');
     await pass('with rights').catch((error: unknown) => problems.push(String(error)));
     await running
