@@ -139,5 +139,5 @@ export const worstInputs: readonly Worst[] = [
     () =>
       fullReport.replace(/\}$/, () => `,"a":[${numbered(590_000, (n) => `{"a${n}":1}`.padEnd(50), ',')}]}`),
   ],
-  ['report', 'negative counts', () => reportWith('versionsBehind', '-1', 3_000_000)],
+  ['report', 'numbers in place of texts', () => reportWith('notes', '-1', 3_000_000)],
 ];

@@ -147,7 +147,7 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
       const { kind, dryRun, reason, skip, without, hold, evidence } = flags;
       if (phase === 'cutover' && kind !== 'catalog' && dryRun !== true && flags.json !== true)
         console.log(`Warning: ${closeConnectionsText}`);
-      if (flags.json !== true && (phase === 'shadow' || phase === 'local-reads'))
+      if (flags.json !== true && (phase === 'shadow' || phase === 'local-reads' || phase === 'cutover'))
         console.log(`Warning: ${outsideWatchersText}`);
       // A step to local-reads may be a rollback, which must not wait for a report.
       if (flags.json !== true && (phase === 'cutover' || (phase === 'local-reads' && dryRun === true)))

@@ -78,7 +78,8 @@ function registerDiff(report: Command): void {
       `
 A rate is better or worse if its change is significant and at least rateEffectMin (10 ppm). A share needs shareEffectMin
 (0.5 %), and a quantile both quantileTolerance (15 %) and quantileEffectMsMin (2 ms). Between two phases the gateways'
-latency is not compared, because local-reads times whole requests, and shadow only the lookup. The share of stale reads is worse if it has surely risen by half. Staleness and the time until changes reach a
+latency is not compared, because local-reads also times whole requests, and shadow only the lookup. The share of stale
+reads is worse if it has surely risen by half; in local-reads only reads that were 50 ms behind count. Staleness and the time until changes reach a
 gateway are worse from 100 ms on, if they have doubled. A cutover may add the round trip to the new owner. Times
 may rise as much as the reads of both Consul and the gateways have slowed down.
 

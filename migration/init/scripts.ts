@@ -64,7 +64,7 @@ export function scriptsOf(steps: readonly Step[], basis: ScriptBasis): readonly 
     ...script(
       ends.length > 0 ? 'swap.sh' : `add-${regions.join('-')}.sh`,
       ends.length > 0
-        ? 'Starts the gateways, lets them serve reads, swaps the hosts, and compares the reports.'
+        ? 'Starts the gateways, brings them to local-reads, swaps the hosts, and compares the reports.'
         : 'Starts the gateways of a new region.',
       made.flatMap((step) => rowsOf(step, fleet)),
       [

@@ -1,7 +1,6 @@
 import { rehearsalPrefix } from '../../src/state/migration/phases.ts';
-import { wilson95 } from './evidence/intervals.ts';
 import { distinctCount, shareOf } from './evidence/distinct.ts';
-import { addHistogram, countAbove, emptyHistogram } from './evidence/histogram.ts';
+import { addHistogram, emptyHistogram } from './evidence/histogram.ts';
 import type {
   EvidenceCell,
   EvidencePart,
@@ -10,9 +9,8 @@ import type {
   ScopeEvidence,
   SweepEvidence,
 } from './evidence/snapshot.ts';
-import { differenceInterval } from './evidence/statistics.ts';
 import { sumScopes, type ScopeSum } from './evidence/sums.ts';
-import { countedOf, groupBy, intervalOf, quantilesOf, rateOf, type CountedCells } from './counts.ts';
+import { countedOf, groupBy, quantilesOf, rateOf, type CountedCells } from './counts.ts';
 import { decisionOf } from './decision.ts';
 import { listDifferences } from './differences.ts';
 import { evaluateGates } from './gate-table.ts';
@@ -24,7 +22,7 @@ import { defaultThresholds, type Thresholds } from './thresholds.ts';
 import { continuousMs, marksOf, countsOverTime } from './over-time.ts';
 import { notesOf, verdictOf } from './verdict.ts';
 import { ownFailures } from './responses.ts';
-import { shareAbove, staleRate } from './staleness.ts';
+import { staleRate } from './staleness.ts';
 
 /**
  * Makes a report of the evidence of all gateways. Pure: equal arguments give equal reports. With `facts.scope` only the
@@ -52,7 +50,6 @@ export function buildReport(
     differences.flatMap(({ key }) => (key.key === undefined ? [] : [[key.hmac, key.key]])),
   );
   const coverage = coverageOf(parts, scopes, scope, rules);
-  const agreement = agreementOf(staleReads);
   const timeline = countsOverTime(parts);
   const responses = responsesOf(parts);
   const report: Report = {
@@ -88,23 +85,17 @@ export function buildReport(
       staleness: staleReads,
       latency: counted.latency,
       open: sum.openMs,
-      wakeLater: scope.arrivals.high,
-      wakeEarlier: emptyHistogram(),
     },
     staleness: {
       low: { ...quantilesOf(copy.low), n: copy.exact + copy.bounded },
       high: { ...quantilesOf(copy.high), n: copy.exact + copy.bounded },
     },
-    versionsBehind: scope.versionsBehind,
-    tvis: (['own', 'zone', 'all'] as const).flatMap((where) => visibilityOf(where, parts)),
     sessions: {
       readYourWrites: guaranteeOf(scope.sessions.readYourWrites),
       monotonicReads: guaranteeOf(scope.sessions.monotonicReads),
       indexRegressions: guaranteeOf(scope.sessions.indexRegressions),
-      acrossGateways: acrossOf(scope.sessions),
       forgotten: scope.sessions.forgotten,
     },
-    phi: { zone: agreement, all: agreement },
     lin: {
       ...scope.linearizable,
       rate: rateOf(scope.linearizable.no, scope.linearizable.yes + scope.linearizable.no),
@@ -115,10 +106,6 @@ export function buildReport(
       rate: rateOf(scope.gamma.violations, scope.gamma.writes),
       badness: quantilesOf(scope.gamma.badness),
     },
-    ages: sum.ages.map(({ ageMs }) => {
-      const { hits = 0, of: n = 0, value, upper95 } = staleRate(staleReads, ageMs);
-      return { ageMs, n, open: hits, consistent: n === 0 ? null : 1 - value, upper95 };
-    }),
     timeline,
     marks: marksOf(parts, facts.marks, facts.scope).filter(
       ({ at }) => at >= iso(startedMs) && at <= iso(endedMs),
@@ -321,16 +308,11 @@ function sweepOf(sweep: SweepEvidence): NonNullable<Report['coverage']['sweeps']
 
 function totalsOf(counted: CountedCells, scope: ScopeSum): Report['totals'] {
   const { compared, differed, kinds } = counted.sum.noise;
-  const noise = rateOf(differed, compared);
-  const firstLook = staleRate(scope.staleReads);
-  const [low, high] = differenceInterval(intervalOf(noise), intervalOf(firstLook));
-  const isKnown = counted.counted.compared > 0 && compared > 0;
   return {
     ...counted.counted,
     rate: counted.rate,
-    firstLook,
-    noise: { compared, differed, byKind: { ...kinds }, rate: noise },
-    ...(isKnown ? { net: { value: firstLook.value - noise.value, interval95: [low, high] } } : {}),
+    firstLook: staleRate(scope.staleReads),
+    noise: { compared, differed, byKind: { ...kinds }, rate: rateOf(differed, compared) },
   };
 }
 
@@ -415,40 +397,7 @@ function bothQuantiles({ latency }: CountedCells): NonNullable<Report['prefixes'
   return { source: quantilesOf(latency.source), target: quantilesOf(latency.target) };
 }
 
-/** For each time, the gateway that had the smallest share of the changes by then. */
-function visibilityOf(
-  where: keyof ScopeSum['visibility'],
-  parts: readonly EvidencePart[],
-): NonNullable<Report['tvis']> {
-  const bins = parts
-    .flatMap(({ scopes }) => sumScopes(scopes).visibility[where])
-    .map(({ tMs, fresh, stale, unknown }) => {
-      const n = fresh + stale + unknown;
-      const interval = [wilson95(fresh, n)[0], wilson95(fresh + unknown, n)[1]] as const;
-      return { where, tMs, n, fresh, unknown, probability: n === 0 ? null : fresh / n, wilson95: interval };
-    });
-  return groupBy(bins, ({ tMs }) => `${tMs}`).map((same) =>
-    same.reduce((a, b) => ((b.probability ?? 2) < (a.probability ?? 2) ? b : a)),
-  );
-}
-
-function agreementOf(times: ScopeSum['staleness']): NonNullable<Report['phi']>['all'] {
-  const [asked, stale, [low, high]] = [times.low.count, countAbove(times.low, 0), shareAbove(times, 0)];
-  const agreed = times.high.zero;
-  const share = asked === 0 ? null : agreed / asked;
-  return { asked, agreed, unknown: asked - agreed - stale, share, wilson95: [1 - high, 1 - low] };
-}
-
 function guaranteeOf({ checked, violations }: CheckedGuarantee): Guarantee {
   const perMillion = checked === 0 ? null : (violations / checked) * 1e6;
   return { checked, violations, perMillion, rate: rateOf(violations, checked) };
-}
-
-function acrossOf({
-  probeReads,
-  probeCas,
-}: ScopeSum['sessions']): NonNullable<Report['sessions']>['acrossGateways'] {
-  return probeReads.checked === 0
-    ? undefined
-    : { reads: guaranteeOf(probeReads), cas: guaranteeOf(probeCas) };
 }

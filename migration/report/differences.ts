@@ -110,7 +110,7 @@ function withSweeps(
 
 type Cause = NonNullable<ReportDifference['cause']>;
 
-const brokenGuarantee = { name: 'stale-read', text: 'the read was answered by a replica that was behind' };
+const brokenGuarantee = { name: 'stale-read', text: 'Consul, or a cache before it, served old values' };
 
 /** Kinds that tell their cause. A sweep cannot see them. */
 const causesByKind: Readonly<Record<string, Cause>> = {

@@ -2,7 +2,7 @@ import { count, plural } from '../../compat/text/format.ts';
 import { clientText } from './client-text.ts';
 import { sumOf } from './counts.ts';
 import { differencesOf } from './differences.ts';
-import { acrossText, oneReadIn } from './gates.ts';
+import { oneReadIn } from './gates.ts';
 import type { Report, ReportDifference } from './model.ts';
 import { clockText, msText, timeText } from './number-text.ts';
 import { unlistedFailures, failureTexts, unseenTexts } from './responses.ts';
@@ -27,7 +27,6 @@ export function findingsOf(report: Report): readonly string[] {
           errorsText(report),
           lagText(report),
           sessionsText(report),
-          probesText(report),
           ownChecksText(report),
           coverageText(report),
           ...unseenTexts(report),
@@ -84,12 +83,6 @@ function lagText({ operations }: Report): string {
   return lagMs < lagMsMin
     ? ''
     : `Replication was up to ${msText(lagMs)} late: for that long the gateways would serve an old value, or a failed instance as passing.`;
-}
-
-function probesText({ sessions }: Report): string {
-  return sessions?.acrossGateways === undefined
-    ? ''
-    : `Behind a load balancer: ${acrossText(sessions.acrossGateways)}.`;
 }
 
 function sessionsText({ sessions }: Report): string {

@@ -78,13 +78,13 @@ export const reportRows: readonly ReportRow[] = [
     question: 'responses',
     judge: judges.sessionsGate,
     requires:
-      'Clients read their own writes at the gateway where they wrote, and no older value again at the same gateway. No probe failed that [acts as a client behind a load balancer](report.md#a-verdict-in-minutes).',
+      'Clients read their own writes at the gateway where they wrote, and no older value again at the same gateway. Reads with `?stale` are not judged.',
     remedy: thenRestart(
-      'Check that the gateways behind a load balancer are one group, reach each other, and have the same release.',
+      'Consul serves these reads. Check whether it was restored, and that no cache stands between it and the gateways.',
     ),
     limits: ['violationsMax', 'sessionChecksMin'],
     steps: ['local-reads', 'cutover'],
-    diff: { cause: 'reads were served by a replica that was behind', judgedAs: 'rate' },
+    diff: { cause: 'Consul, or a cache before it, served old values', judgedAs: 'rate' },
   },
   {
     name: 'staleness',

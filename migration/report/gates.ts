@@ -237,12 +237,7 @@ export function sessionsGate(report: Report, limits: GateLimits): ReportFinding 
   return gate('Session guarantees', limit, () => {
     const { sessions } = report;
     if (sessions === undefined) return notInReport('whether clients read their own writes');
-    const { readYourWrites: own, monotonicReads: monotonic, acrossGateways: across } = sessions;
-    if (across !== undefined && Math.max(across.reads.violations, across.cas.violations) > (max ?? 0)) {
-      const why =
-        'clients behind a load balancer would fail in the same way, so check that the servers are one group (`grapevine group list`) and reach each other';
-      return { state: 'red', observed: acrossText(across), why };
-    }
+    const { readYourWrites: own, monotonicReads: monotonic } = sessions;
     const observed =
       [
         own.checked > 0 &&
@@ -264,17 +259,6 @@ export function sessionsGate(report: Report, limits: GateLimits): ReportFinding 
       };
     return { state: 'green', observed };
   });
-}
-
-/** What the probes found that act as a client behind a load balancer. */
-export function acrossText({
-  reads,
-  cas,
-}: NonNullable<NonNullable<Report['sessions']>['acrossGateways']>): string {
-  return (
-    `after a test write at one server, ${shareText(reads.violations, reads.checked, 'read')} at the next server missed it, ` +
-    `and ${shareText(cas.violations, cas.checked, '?cas= write')} failed`
-  );
 }
 
 export function stalenessGate(report: Report, limits: GateLimits): ReportFinding {

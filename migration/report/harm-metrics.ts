@@ -53,17 +53,6 @@ const figures: readonly Figure[] = [
     cause: 'the gateways could not reach Consul, or were overloaded',
   },
   {
-    name: 'across-gateways',
-    title: 'test requests that failed from server to server',
-    of: ({ sessions }) =>
-      sessions?.acrossGateways &&
-      sessions.acrossGateways.reads.violations + sessions.acrossGateways.cas.violations,
-    text: count,
-    changeMin: 1,
-    cause:
-      'the servers of a group do not reach each other in time, or a client uses gateways that are no group',
-  },
-  {
     name: 'source-latency',
     title: 'latency of Consul, p50',
     of: ({ histograms }) => {

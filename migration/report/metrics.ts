@@ -40,7 +40,7 @@ export function metricsOf(a: Report, b: Report, limits: DiffLimits): readonly Ju
 }
 
 const lateChanges = 'changes reach the gateways late';
-const lateReplica = 'reads were served by a replica that was behind';
+const oldValues = 'Consul, or a cache before it, served old values';
 const busyGateway = "the gateways' machines are busier, or responses are larger";
 const fallenIndexes = 'a step back, or a restore of Consul, made indexes fall';
 const failingGateway = 'a gateway could not serve reads (its log says why)';
@@ -57,11 +57,11 @@ const censusRows: readonly Row[] = [
 const lastingRow: Row = ['persistent', 'lasting differences', judgeLasting];
 
 const otherRows: readonly Row[] = [
-  ['read-your-writes', 'own writes not read', failures((r) => r.sessions?.readYourWrites.rate), lateReplica],
-  ['monotonic-reads', 'reads that went back', failures((r) => r.sessions?.monotonicReads.rate), lateReplica],
+  ['read-your-writes', 'own writes not read', failures((r) => r.sessions?.readYourWrites.rate), oldValues],
+  ['monotonic-reads', 'reads that went back', failures((r) => r.sessions?.monotonicReads.rate), oldValues],
   ['index-regressions', 'indexes that fell', rate((r) => r.sessions?.indexRegressions.rate), fallenIndexes],
-  ['not-linearizable', 'histories that are not linearizable', share((r) => r.lin?.rate), lateReplica],
-  ['gamma', 'operations out of order (Γ)', share((r) => r.gamma?.rate), lateReplica],
+  ['not-linearizable', 'histories that are not linearizable', share((r) => r.lin?.rate), oldValues],
+  ['gamma', 'operations out of order (Γ)', share((r) => r.gamma?.rate), oldValues],
   ['missed-wakes', 'wakes of blocking reads that were missed', share(missedWakes), lateChanges],
   ['gateway-errors', 'reads that failed at gateways', failures(gatewayErrors), failingGateway],
   ...[50, 99].map((percent): Row => [
@@ -179,7 +179,7 @@ function exactRate(rows: readonly Counted[], hits: number): RateInterval {
 }
 
 /**
- * In `shadow` a gateway times look-ups in its own copy, and in `local-reads` whole requests, which always take longer. Across that
+ * In `shadow` a gateway times look-ups in its own copy, and in `local-reads` also the whole requests that it serves, which take longer. Across that
  * step, the times of the responses are compared instead.
  */
 function haveTimedAlike(a: Report, b: Report): boolean {

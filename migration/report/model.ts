@@ -8,7 +8,6 @@ import {
   share,
   ms,
   time,
-  interval95,
   hmac,
   counts,
   bothCounts,
@@ -19,13 +18,13 @@ import {
   type Immutable,
 } from './model-values.ts';
 
-// The definition of a report. Its types and the published JSON Schema (docs/report-schema) are made from it. Minor versions
-// only add: readers ignore what they do not know, and names of kinds, phases, endpoints and gates may be new ones. Blocks
+// The definition of a report. Its types and the published JSON Schema (docs/report-schema) are made from it. Readers
+// of any minor version ignore what they do not know, and names of kinds, phases, endpoints and gates may be new ones. Blocks
 // that a mode does not have are absent.
 
 export const reportSchemaName = 'readconsistency/1';
 /** The minor version of reports of shadow reads. Reports of `migrate compare` do not name theirs, which is 0. */
-export const reportMinor = 9;
+export const reportMinor = 10;
 
 const countedShape = {
   compared: count,
@@ -52,13 +51,6 @@ const noise = z
 const guarantee = z
   .object({ checked: count, violations: count, perMillion: z.number().nullable(), rate })
   .meta({ id: 'guarantee' });
-
-const agreement = z
-  .object({ asked: count, agreed: count, unknown: count, share: share.nullable(), wilson95: interval95 })
-  .meta({
-    id: 'agreement',
-    description: 'Reads at which gateways agreed. From 1.9 on: that were not stale.',
-  });
 
 const shownEntry = z
   .object({
@@ -183,10 +175,6 @@ export const reportModel = z.object({
       .optional()
       .describe('Stale reads, from `histograms.staleness`. Before 1.9: what differed at the first look.'),
     noise: noise.optional(),
-    net: z
-      .object({ value: z.number(), interval95: z.tuple([z.number(), z.number()]) })
-      .optional()
-      .describe('First look less noise floor.'),
   }),
   prefixes: z.array(
     z.object({
@@ -249,56 +237,24 @@ export const reportModel = z.object({
       staleness,
       latency: z.object({ source: histogram, target: histogram }),
       open: histogram,
-      wakeLater: histogram,
-      wakeEarlier: histogram,
     })
     .optional(),
   staleness: z
     .object({ low: quantiles, high: quantiles })
     .optional()
     .describe('How far the copy was behind in compared reads of keys.'),
-  versionsBehind: z
-    .array(count)
-    .optional()
-    .describe('Reads that were 0, 1, 2 … versions behind; the last: or more.'),
-  tvis: z
-    .array(
-      z.object({
-        where: z
-          .string()
-          .describe(
-            'own: the gateway of the write; zone: its region; all. From 1.9 on, the slowest such gateway.',
-          ),
-        tMs: ms,
-        n: count,
-        fresh: count,
-        unknown: count,
-        probability: share.nullable(),
-        wilson95: interval95,
-      }),
-    )
-    .optional(),
   sessions: z
     .object({
       readYourWrites: guarantee,
       monotonicReads: guarantee,
       indexRegressions: guarantee,
-      acrossGateways: z
-        .object({ reads: guarantee, cas: guarantee })
-        .optional()
-        .describe('Probes that write at one server of a group, and then read and ?cas= at the next ones.'),
       forgotten: count,
     })
     .optional(),
-  phi: z.object({ zone: agreement, all: agreement }).optional(),
   lin: z
     .object({ yes: count, no: count, unknown: count, operations: count, rate: rate.describe('of `no`') })
     .optional(),
   gamma: z.object({ writes: count, violations: count, rate, badness: quantiles }).optional(),
-  ages: z
-    .array(z.object({ ageMs: ms, n: count, open: count, consistent: share.nullable(), upper95: share }))
-    .optional()
-    .describe('Share that was consistent within an age ("nines by age").'),
   timeline: z
     .array(
       z.object({

@@ -21,6 +21,11 @@ const delaysMs = Array.from({ length: 20 }, (_, step) => 100 * Math.SQRT2 ** ste
 const [slowdownMin, slowdownMax] = [1.25, 8];
 /** Gateways with a shorter round trip are at one site. */
 const farMs = 10;
+/**
+ * In `local-reads` a write is acknowledged before any gateway has stored it. A stale read that follows at once lacks it, as at a
+ * follower of Consul, so the share of such reads tells how clients read. It counts only beyond this staleness.
+ */
+const followerMs = 50;
 const measuredDifferently =
   'Staleness and delays are not compared, because releases up to 0.8 measured them differently.';
 
@@ -81,8 +86,10 @@ export function stalenessChangesOf(a: Report, b: Report, limits: DiffLimits): Om
   const shown =
     late.find(({ name }) => name === slowest) ?? late[0] ?? places.find(({ name }) => name === slowest);
   const allowedMs = late.length > 0 ? 0 : Math.max(0, ...places.map((each) => each.allowedMs));
+  const isFollower = [a, b].some(({ run }) => run.phases?.some(({ phase }) => phase === 'local-reads'));
+  const leastMs = Math.max(limits.quantileEffectMsMin, isFollower ? followerMs : 0);
   const isStaler = (from: Bounded, to: Bounded, beyondMs = 0): boolean =>
-    riseOf(from, 0, to, beyondMs + limits.quantileEffectMsMin, 1.5 * slowdown) > effectMin;
+    riseOf(from, 0, to, beyondMs + leastMs, 1.5 * slowdown) > effectMin;
   const cause =
     late.length > 0 && late.length < places.length
       ? `${late.map(({ name }) => name).join(', ')}, or the link there, is slow (\`grapevine status\` shows who is behind)`

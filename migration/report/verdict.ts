@@ -1,7 +1,7 @@
 import type { EvidencePart } from './evidence/snapshot.ts';
 import { count, plural } from '../../compat/text/format.ts';
 import { lastingCount } from './differences.ts';
-import { acrossText, readsForBound, ruleName, upperOf } from './gates.ts';
+import { readsForBound, ruleName, upperOf } from './gates.ts';
 import type { Report } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import type { RunFacts } from './run-facts.ts';
@@ -40,9 +40,6 @@ function differences(report: Report): readonly string[] {
     reasons.push(`${plural(ryw.violations, 'read')} did not see the client's own write`);
   if (monotonic !== undefined && monotonic.violations > 0)
     reasons.push(`${plural(monotonic.violations, 'read')} went back to an older version`);
-  const across = sessions?.acrossGateways;
-  if (across !== undefined && across.reads.violations + across.cas.violations > 0)
-    reasons.push(acrossText(across));
   return reasons;
 }
 

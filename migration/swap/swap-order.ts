@@ -28,7 +28,8 @@ export const reconnectText =
   'open connections to the agent break once. A Go program that holds a lock with MonitorRetries = 0 then gives it up, and takes it again';
 
 export const outsideWatchersText =
-  'a step between shadow and local-reads changes all indexes, and a rollback changes some. Each "consul watch" then runs its handler, ' +
+  'a step between shadow and local-reads changes the indexes of the catalog and of stale reads. A cutover changes those of all other ' +
+  'reads of keys, and so does a rollback. Each "consul watch" then runs its handler, ' +
   'on all hosts at once, and so does any program that acts on a new index: pause those that restart an application. The watches in ' +
   "a light agent's files run only if their data differs";
 

@@ -36,3 +36,30 @@ export const reportFactsFlags = { areTroublesPublic: true } as const;
 
 /** In a gateway's response to CONNECT. Without it, a light agent of 0.9 sends no pings on a multiplexed connection. */
 export const pingsHeaderLine = 'x-grapevine-pings: 1\r\n';
+
+const noTimes = { count: 0, sum: 0, max: 0, zero: 0, buckets: [] };
+const noAgreement = { asked: 0, agreed: 0, unknown: 0 };
+const noBins = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 30_000, 60_000].map(
+  (tMs) => ({ tMs, fresh: 0, stale: 0, unknown: 0 }),
+);
+const cellFields = { ages: [60_000, 300_000, 600_000].map((ageMs) => ({ ageMs, n: 0, open: 0 })) };
+const scopeFields = {
+  versionsBehind: [],
+  visibility: { own: noBins, zone: noBins, all: noBins },
+  agreement: { zone: noAgreement, all: noAgreement },
+};
+
+/** For the reply to the call `evidence`, and for `evidence.json` after a downgrade. 0.9 refuses evidence without these counters. */
+export function withOldCounters<
+  T extends { readonly cells: readonly { readonly wake: object }[]; readonly scopes: readonly object[] },
+>(counted: T): T {
+  return {
+    ...counted,
+    cells: counted.cells.map((cell) => ({
+      ...cell,
+      ...cellFields,
+      wake: { ...cell.wake, later: noTimes, earlier: noTimes },
+    })),
+    scopes: counted.scopes.map((scope) => ({ ...scope, ...scopeFields })),
+  };
+}

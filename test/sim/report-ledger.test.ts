@@ -102,8 +102,6 @@ function figuresOf({ ledger, report }: Window): Figures {
   const gateways = must(report.gateways);
   const { arrivals } = must(slowestGateway(report));
   const p99s = gateways.map((each) => quantileOf(ledger.arrivals(each.name), 0.99));
-  const visible = must(report.tvis?.find(({ where, tMs }) => where === 'all' && tMs === 100));
-  const far = ledger.arrivals('g3');
   const { requests, failed } = trafficOf(must(report.responses).filter(({ kind }) => kind.endsWith('read')));
   const sentences = findingsOf(report).join(' ');
   const { ownWrites, olderValues } = ledger.brokenSessions;
@@ -118,7 +116,6 @@ function figuresOf({ ledger, report }: Window): Figures {
       ),
     ),
     'slowest gateway': time(p99s, arrivals, 0.99),
-    'visible after 100 ms': [far.filter((ms) => ms <= 100).length / far.length, ...visible.wilson95],
     'lasting differences': [0, report.totals.persistent, report.totals.persistent],
     // The 16 watchers may return once more while the report is made.
     requests: [ledger.staleness.length, requests - 16, requests],

@@ -1,4 +1,3 @@
-import { decode } from '@msgpack/msgpack';
 import { expect, test } from '@jest/globals';
 import type { Method } from '../../compat/wire/http.ts';
 import type { Overview } from '../../migration/gates/gate-overview.ts';
@@ -31,59 +30,97 @@ test('twenty pairs of clean windows all pass the diff, with the default threshol
   });
 }, 300_000);
 
-test('probes go from server to server as a client does, and their failures close the gate sessions', async () => {
+test('probes are no clients, and leave no key at Consul', async () => {
   await atSite(async (site) => {
-    const { fleet } = site.scene;
-    const probed = async (): Promise<Report> => {
-      await site.restart();
-      await site.order('report-probe', { prefix, evidence: '1s' });
-      return site.report();
-    };
     await site.step('shadow');
-    const clean = await probed();
-    const passed = { checked: 12, violations: 0 };
-    expect(clean).toMatchObject({
-      sessions: { acrossGateways: { reads: passed, cas: passed } },
+    await site.restart();
+    await site.order('report-probe', { prefix, evidence: '1s' });
+    expect(await site.report()).toMatchObject({
+      probes: { differed: 0, writes: { n: 30 } },
       coverage: { reads: 0, writes: 0 },
       decision: { answer: 'yes' },
     });
-    expect(await site.ask('report')).toMatchObject({ coverage: { writes: 0 } });
-    expect(fleet.migration.source.ask('GET', '/v1/kv/_gw/probe/?keys')).not.toContain('probe');
-
-    // The servers no longer tell each other of writes and indexes.
-    for (const { process } of fleet.gateways) {
-      const serve = must(process.services.migration);
-      process.services.migration = (body, from) =>
-        ['written', 'consul-indexes'].includes((decode(body) as { topic: string }).topic)
-          ? Promise.reject(new Error('it does not know that call'))
-          : serve(body, from);
-    }
-    const broken = await probed();
-    expect(broken.decision).toMatchObject({ answer: 'no', gates: ['sessions'] });
-    expect(reportText(broken)).toMatch(
-      /^DIFFERENT: No.*\n.*report-sessions: after a test write at one server/,
-    );
-    expect((await site.gate('report-sessions', 'local-reads')).state).toBe('red');
-    expect(comparisonText(compareReports(clean, broken, defaultThresholds))).toMatch(
-      /^WORSE: .* Likely cause: the servers of a group do not reach each other/,
-    );
+    expect(site.scene.fleet.migration.source.ask('GET', '/v1/kv/_gw/probe/?keys')).not.toContain('probe');
     await site.step('local-reads');
   });
 }, 120_000);
 
-test('gateways that are no group are probed once a client uses several of them', async () => {
-  const script = async (site: Site): Promise<void> => {
-    const probed = async (): Promise<Report> => {
-      await site.restart();
-      await site.order('report-probe', { prefix, evidence: '1s' });
-      return site.report();
-    };
-    await site.request(site.scene.owner, 'PUT', 'app/1', 'x');
-    expect((await probed()).sessions?.acrossGateways).toBeUndefined();
-    await site.request(site.scene.other, 'GET', 'app/1');
-    expect(reportText(await probed())).toMatch(/^DIFFERENT: No.*\n.*report-sessions: .* are one group/);
-  };
-  await play((scene) => script(new Site(scene)), 0, { shadowPercent: 100 });
+test('default reads of keys are compared in local-reads as in shadow, although Consul serves them', async () => {
+  await atSite(async (site) => {
+    const { fleet, pass } = site.scene;
+    await site.work(300);
+    const { coverage, totals, staleness } = await site.report();
+    expect(coverage.reads).toBeGreaterThan(270);
+    expect([totals.compared, staleness?.high.n]).toEqual([coverage.reads, coverage.reads]);
+
+    await site.order('pause', { reason: 'test' });
+    fleet.migration.source.put(`${prefix}app/missed`, 'x');
+    expect(await site.request(site.scene.other, 'GET', 'app/missed')).toBe(200);
+    await pass(60_000);
+    expect((await site.report()).decision?.gates).toContain('persistent');
+    await site.order('resume', {});
+  });
+}, 120_000);
+
+/** A client writes a key, and at once reads it in turn from Consul and with `?stale`. Returns how many stale reads lacked the write. */
+async function writeAndRead({ scene: { fleet, pass } }: Site, rounds: number): Promise<number> {
+  let lacking = 0;
+  for (let round = 0; round < rounds; round += 1) {
+    const process = must(fleet.migration.process(must(fleet.gateways[round % 3])));
+    const [url, value] = [`/v1/kv/${prefix}app/own-${round % 10}`, `${fleet.nowMs}`];
+    const readStale = (): void =>
+      process.request(
+        'GET',
+        `${url}?stale&raw`,
+        undefined,
+        ({ text }) => (lacking += Number(text !== value)),
+      );
+    process.request('PUT', url, value, () => {
+      for (const ms of [0, 3, 6]) fleet.queue.after(ms, readStale);
+      process.request('GET', `${url}?raw`, undefined, readStale);
+    });
+    await pass(150);
+  }
+  return lacking;
+}
+
+test('stale reads that lack the own write break no session guarantee, and are not WORSE', async () => {
+  await atSite(async (site) => {
+    await site.step('shadow');
+    await site.restart();
+    expect(await writeAndRead(site, 210)).toBe(0);
+    const before = await site.report();
+    await site.step('local-reads');
+    await site.restart();
+    expect(await writeAndRead(site, 210)).toBeGreaterThan(100);
+    const after = await site.report();
+    const kept = { violations: 0 };
+    expect(after.sessions).toMatchObject({
+      readYourWrites: kept,
+      monotonicReads: kept,
+      indexRegressions: kept,
+    });
+    expect(after.sessions?.readYourWrites.checked).toBeGreaterThan(200);
+    expect((await site.gate('report-sessions', 'cutover', { evidence: '1s' })).state).toBe('green');
+    expect(comparisonText(compareReports(before, after, defaultThresholds))).toMatch(
+      /^(SAME|BETTER|NO REGRESSION FOUND)/,
+    );
+  });
+}, 120_000);
+
+test('a default read that lacks the own write closes the gate sessions', async () => {
+  await atSite(async (site) => {
+    await site.work(300);
+    const clean = await site.report();
+    await site.restart();
+    await site.readThroughCache();
+    const broken = await site.report();
+    expect(reportText(broken)).toMatch(/^DIFFERENT: No[^]*report-sessions: .* missed the client's own write/);
+    expect((await site.gate('report-sessions', 'cutover')).state).toBe('red');
+    expect(comparisonText(compareReports(clean, broken, defaultThresholds))).toMatch(
+      /^WORSE: .*Consul, or a cache before it, served old values/,
+    );
+  });
 }, 120_000);
 
 test("the report tells the errors that gateways made from Consul's own", async () => {

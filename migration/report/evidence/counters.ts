@@ -4,8 +4,8 @@ import { addHistogram, type Histogram } from './histogram.ts';
 
 // A counter is declared once, in a schema of snapshot.ts. Its zero and its sum follow from that.
 
-/** These numbers say which bin or span is counted. */
-const labels: ReadonlySet<string> = new Set(['tMs', 'ageMs', 'atMs', 'widthMs']);
+/** These numbers say which span is counted. */
+const labels: ReadonlySet<string> = new Set(['atMs', 'widthMs']);
 const maxima: ReadonlySet<string> = new Set(['longestOpenMs', 'stalenessMsMax']);
 
 /** Every number is 0, and every list and record is empty. */

@@ -34,7 +34,6 @@ export interface EvidenceIdentity {
 /** The bounds of a time that `many` changes or reads have in common. */
 export interface Delay {
   readonly at: ScopeKey;
-  readonly from: keyof ScopeEvidence['visibility'];
   readonly lowMs: number;
   readonly highMs: number;
   readonly many: number;
@@ -241,26 +240,16 @@ export class Evidence {
     for (const each of responses) this.#periods.current.sent.add(each);
   }
 
-  /** A request of the probe that goes from server to server. */
-  probedAcross(at: ScopeKey, which: 'probeReads' | 'probeCas', violated: boolean): void {
-    const counts = this.#scope(at).sessions[which];
-    counts.checked += 1;
-    if (violated) counts.violations += 1;
-  }
-
   sampled(at: ScopeKey, keyHmac: string, readMs: number): void {
     const { coverage } = this.#periods.at(readMs).scope(at);
     coverage.sampled += 1;
     addHash(coverage.keys, hashOfDigest(keyHmac));
   }
 
-  /** By how long, and by how many versions, a sampled read was stale. */
-  stale(read: Omit<Delay, 'from'>, versions: number, readMs: number): void {
-    const { at, lowMs, many } = read;
-    const { staleReads, versionsBehind } = this.#periods.at(readMs).scope(at);
-    addSample(staleReads, read);
-    const bin = Math.min(versions, versionsBehind.length - 1);
-    versionsBehind[bin] = (versionsBehind[bin] ?? 0) + many;
+  /** By how long a sampled read was stale. */
+  stale(read: Delay, readMs: number): void {
+    const { at, lowMs } = read;
+    addSample(this.#periods.at(readMs).scope(at).staleReads, read);
     // A span in the timeline says that reads were being compared.
     if (!isCompared(at.phase)) return;
     const bucket = this.#timeline.at(at, readMs);
@@ -268,7 +257,7 @@ export class Evidence {
   }
 
   /** How far the copy was behind in a compared read of keys. */
-  behind(read: Omit<Delay, 'from'>, readMs: number): void {
+  behind(read: Delay, readMs: number): void {
     addSample(this.#periods.at(readMs).scope(read.at).staleness, read);
   }
 
@@ -415,16 +404,14 @@ export class Evidence {
   }
 }
 
-function addSample(times: ScopeEvidence['staleness'], { lowMs, highMs, many }: Omit<Delay, 'from'>): void {
+function addSample(times: ScopeEvidence['staleness'], { lowMs, highMs, many }: Delay): void {
   addValue(times.low, lowMs, many);
   addValue(times.high, highMs, many);
   times[lowMs === highMs ? 'exact' : 'bounded'] += 1;
   times.excess += many * (many - 1);
 }
 
-function addArrival({ arrivals, visibility }: ScopeEvidence, { from, lowMs, highMs, many }: Delay): void {
+function addArrival({ arrivals }: ScopeEvidence, { lowMs, highMs, many }: Delay): void {
   addValue(arrivals.low, lowMs, many);
   addValue(arrivals.high, highMs, many);
-  for (const bin of [...visibility[from], ...(from === 'zone' ? visibility.all : [])])
-    bin[highMs <= bin.tMs ? 'fresh' : lowMs > bin.tMs ? 'stale' : 'unknown'] += many;
 }

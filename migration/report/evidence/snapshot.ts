@@ -6,8 +6,7 @@ import { zeroOf } from './counters.ts';
 // Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Parts are added up only when they are read (`sums.ts`), so they can be gathered in any order.
 //
-// Two names belong to the schema and mean less than elsewhere: `here` is the side of the gateways, as opposed to
-// Consul, and `zone` is the region of the gateway that counted.
+// In the schema, `here` is the side of the gateways, as opposed to Consul.
 //
 // A counter with a default is missing in the stored evidence of some old release (../shadow/upgrade-evidence.ts).
 
@@ -55,12 +54,6 @@ export type DifferenceKind = (typeof differenceKinds)[number];
  */
 export type MismatchKind = DifferenceKind | 'access';
 
-export const visibilityTimesMs = [
-  1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000, 20_000, 30_000, 60_000,
-] as const;
-
-export const ageTimesMs = [60_000, 300_000, 600_000] as const;
-
 export const count = z.number().min(0);
 export const text = z.string().max(64 * 1024);
 const rule = {
@@ -91,20 +84,6 @@ const byOutcome = z.object({ transient: count, persistent: count });
 const guarantee = z.object({ checked: count, violations: count });
 /** Checked operations, and how many of them broke the guarantee. */
 export type Guarantee = z.infer<typeof guarantee>;
-
-const laterGuarantee = guarantee.default(() => ({ checked: 0, violations: 0 }));
-const agreement = z.object({ asked: count, agreed: count, unknown: count });
-
-const bin = z.object({
-  tMs: count,
-  fresh: count,
-  stale: count,
-  /** The time that asking took leaves it open. */
-  unknown: count,
-});
-export type VisibilityBin = z.infer<typeof bin>;
-
-const bins = z.array(bin).length(visibilityTimesMs.length);
 
 const counts = z.object({
   /** matched + ignored + indeterminate + transient + persistent + open. Errors and dropped reads are not among them. */
@@ -145,10 +124,8 @@ export const cellCounts = z.object({
   /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
   otherClusters: byOutcome.extend({ keys: count }),
   latency: z.object({ source: histogram, here: histogram }),
-  /** Of blocking queries. Only stored evidence of releases up to 0.8 has `later` and `earlier`. */
-  wake: z.object({ later: histogram, earlier: histogram, indexSteps: count, missedWakes: count }),
-  /** It is no longer counted. Release 0.9 requires the field. */
-  ages: z.array(z.object({ ageMs: count, n: count, open: count })).length(ageTimesMs.length),
+  /** Of blocking queries. */
+  wake: z.object({ indexSteps: count, missedWakes: count }),
 });
 const cell = cellKey.extend(cellCounts.shape);
 /** What became of the comparisons of one rule, phase and endpoint. */
@@ -159,9 +136,6 @@ const sessions = z.object({
   monotonicReads: guarantee,
   /** X-Consul-Index of one question was lower than before. */
   indexRegressions: guarantee,
-  /** Of the probes that go from server to server: reads of a test write, and `?cas=` with the index of that read. */
-  probeReads: laterGuarantee,
-  probeCas: laterGuarantee,
   /** How often a client's record was evicted. That client's next operation could not be checked. */
   forgotten: count,
 });
@@ -198,12 +172,6 @@ export const scopeCounts = z.object({
   staleReads: behind.default(() => zeroOf(behind)),
   /** How long changes took to reach this gateway, at least and at most. */
   arrivals: bounds.default(() => zeroOf(bounds)),
-  /** Reads whose response was 0, 1, 2 … 15 versions behind, and 16 or more. */
-  versionsBehind: z.array(count).max(64),
-  /** `arrivals` in bins, by who made the change: this gateway, another one of its region, or any other one. */
-  visibility: z.object({ own: bins, zone: bins, all: bins }),
-  /** It is no longer counted. Release 0.9 requires the field. */
-  agreement: z.object({ zone: agreement, all: agreement }),
   sessions,
   linearizable: z.object({ yes: count, no: count, unknown: count, operations: count }),
   /** How often operations on recorded keys were out of order, and by how many milliseconds. */

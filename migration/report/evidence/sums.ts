@@ -1,14 +1,11 @@
 import type { z } from 'zod';
 import { addCounters, zeroOf } from './counters.ts';
 import {
-  ageTimesMs,
   cellCounts,
   differenceKinds,
   scopeCounts,
-  visibilityTimesMs,
   type DifferenceKind,
   type MismatchKind,
-  type VisibilityBin,
 } from './snapshot.ts';
 
 // Adds up what gateways counted on their own. The order of adding does not matter, and the sum of nothing is all zeros.
@@ -16,29 +13,19 @@ import {
 export type CellSum = z.infer<typeof cellCounts>;
 export type ScopeSum = z.infer<typeof scopeCounts>;
 
-/** Answers that were so many versions behind, or more, are counted together. */
-const versionsBehindMax = 16;
-
 /** Clusters of one key are added up, provided that the parts have one secret (see `redaction.secretId`). */
 export function sumCells(cells: readonly CellSum[]): CellSum {
   const kinds = differenceKinds.map((kind) => [kind, { transient: 0, persistent: 0 }]);
   const sum = cells.reduce(addCounters, {
     ...zeroOf(cellCounts),
     kinds: Object.fromEntries(kinds) as CellSum['kinds'],
-    ages: ageTimesMs.map((ageMs) => ({ ageMs, n: 0, open: 0 })),
   });
   const byKey = Map.groupBy(sum.clusters, ({ key }) => key);
   return { ...sum, clusters: [...byKey.values()].map((same) => same.reduce(addCounters)) };
 }
 
 export function sumScopes(scopes: readonly ScopeSum[]): ScopeSum {
-  const bins = (): VisibilityBin[] =>
-    visibilityTimesMs.map((tMs) => ({ tMs, fresh: 0, stale: 0, unknown: 0 }));
-  return scopes.reduce(addCounters, {
-    ...zeroOf(scopeCounts),
-    versionsBehind: Array.from({ length: versionsBehindMax + 1 }, () => 0),
-    visibility: { own: bins(), zone: bins(), all: bins() },
-  });
+  return scopes.reduce(addCounters, zeroOf(scopeCounts));
 }
 
 /** How many differences of each kind stayed, or cleared; kinds without any are left out. */

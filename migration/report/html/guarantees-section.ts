@@ -15,12 +15,12 @@ export function guarantees(report: Report): Child {
   const rows = [
     {
       name: 'Read your writes',
-      what: "a client's read shows its earlier write at the same gateway",
+      what: "a client's default read shows its earlier write at the same gateway",
       each: held.readYourWrites,
     },
     {
       name: 'Monotonic reads',
-      what: 'a client never sees an older version again at the same gateway',
+      what: 'a default read never shows an older version again at the same gateway',
       each: held.monotonicReads,
     },
     { name: 'Index never falls', what: 'X-Consul-Index of one question', each: held.indexRegressions },

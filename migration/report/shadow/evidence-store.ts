@@ -7,6 +7,7 @@ import { replaceFile } from '../files/replace-file.ts';
 import { type SavedSubjects, savedSubjectsSchema } from '../subjects/subject-model.ts';
 import { upgradeEvidence } from './upgrade-evidence.ts';
 import type { DatedSecret } from './fleet-secret.ts';
+import { withOldCounters } from '../../../src/kernel/last-release.ts';
 
 /** Where a gateway keeps its evidence while it is not running. */
 export interface EvidenceStore {
@@ -70,7 +71,13 @@ export async function saveEvidence(
 ): Promise<void> {
   try {
     await store?.save(
-      JSON.stringify({ secret: secret?.secret, secretMadeMs: secret?.madeMs, part, periods, subjects }),
+      JSON.stringify({
+        secret: secret?.secret,
+        secretMadeMs: secret?.madeMs,
+        part: withOldCounters(part),
+        periods: periods.map(withOldCounters),
+        subjects,
+      }),
     );
   } catch (error) {
     const why = errorText(error);

@@ -7,9 +7,7 @@ import {
   type EvidencePart,
   type EvidenceSample,
   type LastingDifference,
-  type ScopeEvidence,
 } from '../evidence/snapshot.ts';
-import { sumScopes } from '../evidence/sums.ts';
 
 const savedForm = z.object({
   part: partSchema.partial({ differences: true, probes: true }),
@@ -18,7 +16,7 @@ const savedForm = z.object({
 
 /**
  * Reads the `evidence.json` of any release into today's form. A counter that its release lacked has a default of zero in the
- * schema. @throws if the file has no evidence
+ * schema, which also drops the counters that are gone. @throws if the file has no evidence
  */
 export function upgradeEvidence(saved: unknown): {
   readonly part: EvidencePart;
@@ -30,7 +28,7 @@ export function upgradeEvidence(saved: unknown): {
   const all = periods ?? [{ fromMs: sinceMs, toMs: untilMs + 1, cells, scopes }];
   return {
     part: { ...part, probes, differences: differences.length > 0 ? differences : differencesIn(samples) },
-    periods: all.map((period) => ({ ...period, scopes: period.scopes.map(withoutOldMeasures) })),
+    periods: all,
   };
 }
 
@@ -55,11 +53,4 @@ function differencesIn(samples: readonly EvidenceSample[]): LastingDifference[] 
       clients: [],
     };
   });
-}
-
-/** Releases up to 0.8 counted these two in another way, and had neither of the measures from which they now follow. */
-function withoutOldMeasures(scope: ScopeEvidence): ScopeEvidence {
-  if (scope.staleReads.low.count + scope.arrivals.low.count > 0) return scope;
-  const { versionsBehind, visibility } = sumScopes([]);
-  return { ...scope, versionsBehind, visibility };
 }

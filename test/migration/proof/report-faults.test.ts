@@ -93,7 +93,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
   }, testMsMax);
 
   test(
-    '`migrate run` waits for bypassing writes to age, and stops if they go on; its probes pass from server to server',
+    '`migrate run` waits for bypassing writes to age, and stops if they go on',
     async () => {
       let writes = 0;
       const writing = setInterval(
@@ -122,9 +122,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
         1,
         expect.stringMatching(/report-bypass-writes: [^]*\nThat keeps happening \(report-bypass-writes\)/),
       ]);
-      const { reads, cas } = must((await report()).sessions?.acrossGateways);
-      expect([reads.violations, cas.violations, cas.checked]).toEqual([0, 0, reads.checked]);
-      expect(reads.checked).toBeGreaterThanOrEqual(12);
+      expect((await report()).probes).toMatchObject({ differed: 0, writes: { n: 30 } });
       // The command asked for one second of evidence, and later reports would follow it for a while.
       await operator.json(`${base}/step`, { prefix: '', phase: 'cutover', dryRun: true });
     },

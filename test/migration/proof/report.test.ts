@@ -92,8 +92,8 @@ describeRealConsul('the report of two gateways before a Consul with ACLs', () =>
       await ask(`${g1.agent.url}/v1/kv/app/k0`, 'DELETE', app);
       await ask(`${g1.agent.url}/v1/kv/app/k?recurse`, 'DELETE', app);
       await fleet.until('all writes are counted, and seen at the other gateway', async () => {
-        const { coverage, tvis, run } = await report();
-        const seen = tvis?.findLast(({ where }) => where === 'all')?.fresh;
+        const { coverage, gateways, run } = await report();
+        const seen = gateways?.find(({ name }) => name !== g1.name)?.arrivals?.high.count;
         expect([coverage.writes, run.redaction.secret]).toEqual([7, 'per-fleet']);
         // The four keys of the deleted tree are timed only if replication finds that change before its response arrives.
         expect([6, 10]).toContain(seen);

@@ -139,7 +139,7 @@ describe('two reports compared', () => {
   );
 
   test('of 100 seeded pairs of clean windows at most 5 are called different, and none is unknown', () => {
-    const small = { gateways: 1, prefixes: ['app/'], transient: 2e-3, timedThousands: 1, hours: 1 };
+    const small = { gateways: 1, prefixes: ['app/'], transient: 2e-3, hours: 1 };
     const results = Array.from({ length: 100 }, (_, pair) => {
       const a = report({ ...small, reads: 3_000, seed: 1000 + pair });
       const b = report({ ...small, reads: 1_000 + pair * 200, seed: 2000 + pair }, 'run-2');

@@ -47,7 +47,7 @@ test.each([
 
 /** The headline for two reports that are equal apart from the given fields. */
 function headline(before: Partial<Report>, after: Partial<Report>): string {
-  const base: Report = { ...clean, tvis: undefined, phi: undefined, lin: undefined, gamma: undefined };
+  const base: Report = { ...clean, lin: undefined, gamma: undefined };
   const next = { ...base, run: { ...base.run, id: 'after' }, ...after };
   return comparisonHeadline(compareReports({ ...base, ...before }, next, defaultThresholds));
 }

@@ -3,10 +3,8 @@ import { addHash } from '../../../migration/report/evidence/distinct.ts';
 import { addValue, emptyHistogram } from '../../../migration/report/evidence/histogram.ts';
 import type { Histogram } from '../../../migration/report/evidence/histogram.ts';
 import {
-  ageTimesMs,
   differenceKinds,
   evidenceSchema,
-  visibilityTimesMs,
   type DifferenceKind,
   type EvidenceCell,
   type EvidencePart,
@@ -14,7 +12,6 @@ import {
   type EvidenceSnapshot,
   type ScopeEvidence,
   type TimeBucket,
-  type VisibilityBin,
 } from '../../../migration/report/evidence/snapshot.ts';
 import { seededChance } from '../../../migration/report/evidence/statistics.ts';
 import type { RunFacts } from '../../../migration/report/run-facts.ts';
@@ -43,8 +40,6 @@ export interface Process {
   readonly violationsPerMillion: number;
   readonly hours: number;
   readonly secretId: string;
-  /** Thousands of reads, on each gateway and rule, that are timed after a write. */
-  readonly timedThousands: number;
 }
 
 export const healthy: Process = {
@@ -63,7 +58,6 @@ export const healthy: Process = {
   violationsPerMillion: 0,
   hours: 26,
   secretId: 'a1b2c3d4',
-  timedThousands: 2,
 };
 
 export const endMs = Date.UTC(2026, 10, 20, 12, 0, 0);
@@ -260,12 +254,9 @@ function cellOf(
       here: logNormal(compared, process.hereMs, 0.6, chance),
     },
     wake: {
-      later: isBlocking ? logNormal(compared / 20, 9, 0.8, chance) : emptyHistogram(),
-      earlier: isBlocking ? logNormal(compared / 60, 1.5, 0.8, chance) : emptyHistogram(),
       indexSteps: isBlocking ? round(compared / 15) : 0,
       missedWakes: 0,
     },
-    ages: ageTimesMs.map((ageMs) => ({ ageMs, n: compared, open: persistent })),
   };
 }
 
@@ -295,37 +286,15 @@ function scopeOf(process: Process, prefix: string, chance: () => number): ScopeE
     staleness,
     staleReads: structuredClone(staleness),
     arrivals: { low: arrivals, high: structuredClone(arrivals) },
-    versionsBehind: [reads * 0.995, reads * 0.004, reads * 0.001].map(round),
-    visibility: {
-      own: visibility(process, 0.2, chance),
-      zone: visibility(process, 1, chance),
-      all: visibility(process, 2.5, chance),
-    },
-    agreement: {
-      zone: { asked: reads / 10, agreed: round((reads / 10) * 0.9996), unknown: 4 },
-      all: { asked: reads / 10, agreed: round((reads / 10) * 0.9991), unknown: 9 },
-    },
     sessions: {
       readYourWrites: { checked: round(checked / 4), violations },
       monotonicReads: { checked, violations: 0 },
       indexRegressions: { checked, violations: 0 },
-      probeReads: { checked: 0, violations: 0 },
-      probeCas: { checked: 0, violations: 0 },
       forgotten: 12,
     },
     linearizable: { yes: 840, no: 0, unknown: 11, operations: 9100 },
     gamma: { writes: 9100, violations: 12, badness: logNormal(12, 20, 0.6, chance) },
   };
-}
-
-function visibility(process: Process, slow: number, chance: () => number): VisibilityBin[] {
-  return visibilityTimesMs.map((tMs) => {
-    const n = round((100 + 1900 * chance()) * process.timedThousands);
-    const z = log(tMs / (process.stalenessMs * slow)) / 0.9;
-    const share = 1 / (1 + exp(-1.7 * z));
-    const fresh = round(n * share);
-    return { tMs, fresh, stale: n - fresh, unknown: round(n * 0.02) };
-  });
 }
 
 function timelineOf(process: Process, prefix: string, sinceMs: number, chance: () => number): TimeBucket[] {

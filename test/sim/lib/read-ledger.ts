@@ -155,7 +155,7 @@ export class ReadLedger {
   ): void {
     const url = {
       keys: `/v1/kv/${prefix}${name}/key?stale`,
-      lists: `/v1/kv/${prefix}${name}/?recurse`,
+      lists: `/v1/kv/${prefix}${name}/?recurse&stale`,
       services: `/v1/health/service/${name}?passing`,
     }[this.#traffic.of ?? 'keys'];
     this.#send(gateway, 'GET', url + more, undefined, (answer) =>

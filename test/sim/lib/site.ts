@@ -68,6 +68,24 @@ export class Site {
     }
   }
 
+  /** A client writes a key twice and reads it. A cache before Consul responds with the first value. */
+  async readThroughCache(): Promise<void> {
+    const { fleet, other, pass } = this.scene;
+    const { source, links } = fleet.migration;
+    const url = `/v1/kv/${prefix}app/cached`;
+    await this.request(other, 'PUT', 'app/cached', 'old');
+    const body = source.ask('GET', url);
+    const headers = { 'x-consul-index': must(/"ModifyIndex": ?(\d+)/.exec(body)?.[1]) };
+    await this.request(other, 'PUT', 'app/cached', 'new');
+    links.proxy = (_, request) =>
+      request.startsWith(`GET ${url}`) && !request.includes('consistent')
+        ? { status: 200, headers, body: Buffer.from(body) }
+        : undefined;
+    await this.request(other, 'GET', 'app/cached');
+    links.proxy = () => undefined;
+    await pass(2000);
+  }
+
   /** No gateway reaches Consul for a while. Resolves when replication has caught up. */
   async cutLinks(ms: number): Promise<void> {
     const { fleet, pass } = this.scene;

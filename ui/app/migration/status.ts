@@ -29,7 +29,7 @@ export const meanings: readonly string[] = [
   'Consul serves everything, and it is replicated to the gateways',
   'writes go to Consul first, then to the gateways',
   'reads of both sides are compared',
-  'the gateways serve reads, and writes go to both',
+  'the gateways serve the catalog and stale reads, and writes go to both',
   'the gateways are authoritative, and changes are replicated to Consul',
   'the gateways are authoritative, without Consul',
 ];

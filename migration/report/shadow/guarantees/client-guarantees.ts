@@ -62,6 +62,8 @@ export class ClientGuarantees {
 
   read(read: ReadSummary): void {
     const { request, kind, at, status, index, startMs, endMs } = read;
+    // Like a follower of Consul, the copy may lack the client's own write, and its indexes are not Consul's.
+    if (allowsStale(request)) return;
     const client = sessionOf(request);
     if (index > 0) {
       const hasFallen = this.#sessions.index(client, at, questionId(request), index, startMs, endMs);
@@ -84,8 +86,8 @@ export class ClientGuarantees {
   /** A write without a request is a repair: it belongs to the key's history, and to no client. */
   wrote({ key, index, deleted, request, startedMs, hereMs, sourceMs }: AcknowledgedWrite): void {
     const rule = this.#options.ruleOf(key);
-    // The client is answered once both sides have the write.
-    const endMs = Math.max(hereMs, sourceMs);
+    // The client is answered once Consul has the write. But without `startedMs`, the index may be that of a later write.
+    const endMs = startedMs === undefined ? hereMs : sourceMs;
     if (request !== undefined && rule !== undefined) {
       this.#sessions.wrote(sessionOf(request), rule, key, index, endMs);
     }
@@ -172,6 +174,10 @@ export class ClientGuarantees {
       openMs: 0,
     });
   }
+}
+
+function allowsStale({ query }: ApiRequest): boolean {
+  return query.has('stale') || query.has('max_stale');
 }
 
 /** Who a request is from. Tokens are not kept in clear. */

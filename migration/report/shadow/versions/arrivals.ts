@@ -2,7 +2,6 @@ import { Kind } from '../../../../src/state/kinds.ts';
 import type { MigrationKind, PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { Row } from '../../../../src/state/store.ts';
 import { ChangeFeed, type ToldChange } from '../../../calls/change-feed.ts';
-import type { GatewayMember } from '../../../ports/gateway-port.ts';
 import type { AcknowledgedWrite, PartContext } from '../../../ports/parts.ts';
 import type { Delay, Evidence } from '../../evidence/evidence.ts';
 import type { GatewayVersions } from './gateway-versions.ts';
@@ -11,7 +10,6 @@ import type { GatewayVersions } from './gateway-versions.ts';
 export interface Change {
   readonly told: ToldChange;
   readonly rule: PhaseRule;
-  readonly from: Delay['from'];
   readonly earliestMs: number;
   readonly latestMs: number;
   /** Undefined: not yet. */
@@ -30,7 +28,7 @@ export interface ArrivalsParts {
 const changesMax = 20_000;
 /** A change is kept for the reads whose comparison still waits. */
 const keptMs = 12_000;
-const [answerMsMax, overdueMs, lateMs, awaitedMs] = [500, 1000, 2000, 600_000];
+const [overdueMs, lateMs, awaitedMs] = [1000, 2000, 600_000];
 
 /** Measures how long each change takes from its acknowledgement until this gateway can serve it, in every phase. */
 export class Arrivals {
@@ -41,9 +39,6 @@ export class Arrivals {
   readonly #origins = new Map<number, string>();
   /** By rule, as of the last two ticks: up to when replication had found all of Consul's changes. */
   readonly #replicatedMs = new Map<string, readonly [earlier: number, later: number]>();
-  /** Dual writes whose clients still wait for the group's servers. */
-  #unanswered: { readonly told: ToldChange; readonly sourceMs: number; readonly isTxn: boolean }[] = [];
-  #region = '';
   #consulIndex = Infinity;
 
   constructor(context: PartContext, parts: ArrivalsParts) {
@@ -53,7 +48,7 @@ export class Arrivals {
     this.#parts = parts;
     this.feed = new ChangeFeed(gateway, {
       skippedMs: () => versions.skippedMs,
-      onChange: (...told) => this.#expect(...told),
+      onChange: (told, earliestMs, latestMs) => this.#expect(told, earliestMs, latestMs),
       onUntold: (many, latest) =>
         this.#untimed((latest && this.#ruleOf(latest.kind, latest.key)) ?? phases.rules[0], many),
     });
@@ -67,7 +62,6 @@ export class Arrivals {
   tick(): void {
     const { gateway, phases, copier } = this.#context;
     const nowMs = gateway.clock.monoMs();
-    this.#tell(({ atMs }) => nowMs - atMs > answerMsMax);
     if (!copier.isHere) return this.#replicatedMs.clear();
     for (const rule of phases.rules) {
       const lag = this.#parts.lagOf?.(rule.of, rule.prefix);
@@ -93,28 +87,27 @@ export class Arrivals {
     this.feed.add({ kind, key, service, term, timeline, stamp, atMs, earlierMs: atMs - sinceMs, unseen });
   }
 
-  /** Tells a dual write, unless it has changed nothing. It was made between Consul's response and that to its client. */
-  acknowledged({ key, index, request, sourceMs, startedMs = sourceMs }: AcknowledgedWrite): void {
+  /** Tells a dual write, unless it has changed nothing. Its client was answered when Consul had responded. */
+  acknowledged({ key, index, sourceMs, startedMs = sourceMs }: AcknowledgedWrite): void {
     const arrival = this.#parts.versions.ofIndex(key, index);
     if (arrival === undefined && this.#parts.versions.skippedMs >= startedMs) this.feed.skip(1);
     if (arrival === undefined || arrival.atMs < startedMs) return;
     const { modifyIndex: _, ...version } = arrival;
-    const told = { kind: Kind.kv, key, service: '', ...version, earlierMs: 0, isAcknowledged: true };
-    if (request === undefined || this.#ruleOf(Kind.kv, key)?.phase !== 'local-reads')
-      this.feed.add({ ...told, atMs: sourceMs });
-    else this.#unanswered.push({ told, sourceMs, isTxn: request.path === '/v1/txn' });
-  }
-
-  /** A write of this key, or else a transaction, has got its response. */
-  answered(key: string | undefined): void {
-    this.#tell((told, isTxn) => (key === undefined ? isTxn : told.key === key));
+    this.feed.add({
+      kind: Kind.kv,
+      key,
+      service: '',
+      ...version,
+      atMs: sourceMs,
+      earlierMs: 0,
+      isAcknowledged: true,
+    });
   }
 
   /** Asks all gateways for their changes, and counts those from before `beforeMs` that have arrived. */
   async update(beforeMs: number): Promise<void> {
     const { gateway } = this.#context;
     const { evidence, onArrival } = this.#parts;
-    this.#region = gateway.gateways().find(({ nodeId }) => nodeId === gateway.nodeId)?.region ?? '';
     await this.feed.poll();
     for (const [id, change] of this.#changes) {
       const { latestMs } = change;
@@ -139,43 +132,29 @@ export class Arrivals {
       .filter(({ lowMs }) => lowMs >= overdueMs);
   }
 
-  #tell(isDue: (told: ToldChange, isTxn: boolean) => boolean): void {
-    const atMs = this.#context.gateway.clock.monoMs();
-    const due = Map.groupBy(this.#unanswered, ({ told, isTxn }) => isDue(told, isTxn));
-    this.#unanswered = due.get(false) ?? [];
-    for (const { told, sourceMs } of due.get(true) ?? [])
-      this.feed.add({ ...told, atMs, earlierMs: atMs - sourceMs });
-  }
-
   #arrivalOf({ told, earliestMs, arrived }: Change): Change['arrived'] {
     return arrived ?? this.#parts.versions.arrivalOf(told.kind as Kind, told.key, told, earliestMs);
   }
 
-  #delayOf({ rule, from, earliestMs, latestMs, arrived }: Change): Delay {
+  #delayOf({ rule, earliestMs, latestMs, arrived }: Change): Delay {
     const [first, last] = arrived ?? [this.#context.gateway.clock.monoMs(), Infinity];
-    return { at: rule, from, lowMs: first - latestMs, highMs: last - earliestMs, many: 1 };
+    return { at: rule, lowMs: first - latestMs, highMs: last - earliestMs, many: 1 };
   }
 
-  #expect(
-    told: ToldChange,
-    earliestMs: number,
-    latestMs: number,
-    { nodeId, region }: GatewayMember,
-  ): boolean {
+  #expect(told: ToldChange, earliestMs: number, latestMs: number): boolean {
     const id = `${told.kind} ${told.stamp} ${told.key}`;
     const [known, rule] = [this.#changes.get(id), this.#ruleOf(told.kind, told.key)];
-    const from = nodeId === this.#context.gateway.nodeId ? 'own' : region === this.#region ? 'zone' : 'all';
     // The copier may tell a dual write too, with a less exact time.
     if (known !== undefined && (known.isCounted || !told.isAcknowledged)) return true;
     const hasRoom = this.#changes.size < changesMax;
     if (!hasRoom) this.#untimed(rule, 1);
-    else if (rule !== undefined) this.#changes.set(id, { told, rule, from, earliestMs, latestMs });
+    else if (rule !== undefined) this.#changes.set(id, { told, rule, earliestMs, latestMs });
     return hasRoom;
   }
 
   #untimed(at: PhaseRule | undefined, many: number): void {
     const { clock } = this.#context.gateway;
-    const unknown = { from: 'all', lowMs: 0, highMs: Infinity, many } as const;
+    const unknown = { lowMs: 0, highMs: Infinity, many } as const;
     if (at !== undefined) this.#parts.evidence.arrived({ at, ...unknown }, clock.fleetMs());
   }
 

@@ -135,7 +135,7 @@ export class StaleReads {
       const copy = { at, many, lowMs, highMs: read.isUncompared ? Infinity : Math.max(lowMs, highMs) };
       if (byConsul && at.of === 'kv' && isCompared(at.phase)) this.#evidence.behind(copy, readMs);
       const got = read.isForwarded ? { ...copy, lowMs: 0, highMs: 0 } : copy;
-      this.#evidence.stale(got, got.lowMs === 0 ? 0 : Math.max(1, surely.length), readMs);
+      this.#evidence.stale(got, readMs);
     }
   }
 }

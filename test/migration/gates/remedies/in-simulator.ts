@@ -1,4 +1,3 @@
-import { decode } from '@msgpack/msgpack';
 import type { GateLimits } from '../../../../migration/report/thresholds.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { cutOff, loseEntries, prefix } from '../../../sim/lib/scene.ts';
@@ -73,7 +72,6 @@ const repairs = {
 };
 
 const rehearsal = { cause: () => undefined, remedy: (site: Site) => site.order('rehearse', {}) };
-let areServersApart = false;
 
 export const simulatedCases: readonly SimulatedCase[] = [
   {
@@ -200,20 +198,8 @@ export const simulatedCases: readonly SimulatedCase[] = [
   {
     gates: ['report-sessions'],
     step: { evidence: '1s' },
-    cause: ({ scene }) => {
-      areServersApart = true;
-      for (const { services } of scene.fleet.gateways.map(({ process }) => process)) {
-        const serve = must(services.migration);
-        services.migration = (body, from) =>
-          areServersApart && ['written', 'consul-indexes'].includes((decode(body) as { topic: string }).topic)
-            ? Promise.reject(new Error('lost'))
-            : serve(body, from);
-      }
-    },
-    remedy: (site) => {
-      areServersApart = false;
-      return healAndRestart(site);
-    },
+    cause: (site) => site.readThroughCache(),
+    remedy: healAndRestart,
   },
   {
     gates: ['report-staleness'],

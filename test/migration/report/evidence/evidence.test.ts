@@ -31,8 +31,8 @@ function apply(evidence: Evidence, { what, key, ms }: Step): void {
     evidence.opened(at, ms);
     evidence.settled(at, kind, what === 1 ? 'transient' : 'persistent', keyHmac(key), ms, ms);
   } else if (what === 3) evidence.sampled(at, keyHmac(key), ms);
-  else if (what === 4) evidence.stale({ at, lowMs: ms, highMs: ms * 2, many: 1 }, 1, ms);
-  else if (what === 5) evidence.arrived({ at, from: 'all', lowMs: ms, highMs: ms + 5, many: 1 }, 0);
+  else if (what === 4) evidence.stale({ at, lowMs: ms, highMs: ms * 2, many: 1 }, ms);
+  else if (what === 5) evidence.arrived({ at, lowMs: ms, highMs: ms + 5, many: 1 }, 0);
   else evidence.guarantee(at, 'monotonicReads', key === 0, ms);
 }
 
@@ -130,17 +130,6 @@ describe('evidence', () => {
     expect(Math.abs((many ?? 0) - 5_000)).toBeLessThan(1_250);
   });
 
-  test('counts a write that became visible between two bounds as fresh above them, stale below, and unknown between', () => {
-    const evidence = evidenceOf('a');
-    evidence.arrived({ at: cellKey(), from: 'own', lowMs: 15, highMs: 60, many: 1 }, 0);
-    evidence.arrived({ at: cellKey(), from: 'own', lowMs: 70_000, highMs: Infinity, many: 1 }, 0);
-    const bins = evidence.part(0).scopes[0]?.visibility.own ?? [];
-    const bin = (tMs: number): object | undefined => bins.find((each) => each.tMs === tMs);
-    expect(bin(10)).toEqual({ tMs: 10, fresh: 0, stale: 2, unknown: 0 });
-    expect(bin(20)).toEqual({ tMs: 20, fresh: 0, stale: 1, unknown: 1 });
-    expect(bin(100)).toEqual({ tMs: 100, fresh: 1, stale: 1, unknown: 0 });
-  });
-
   test('keeps the newest samples of each kind and those that were open longest, each key once', () => {
     const evidence = evidenceOf('a');
     for (let at = 0; at < 100; at += 1) {
@@ -166,8 +155,8 @@ describe('evidence', () => {
 
   test('counts staleness of writes past the fleet at both of its bounds', () => {
     const evidence = evidenceOf('a');
-    evidence.stale({ at: cellKey(), lowMs: 0, highMs: 0, many: 1 }, 1, 1);
-    evidence.stale({ at: cellKey(), lowMs: 100, highMs: 900, many: 1 }, 1, 1);
+    evidence.stale({ at: cellKey(), lowMs: 0, highMs: 0, many: 1 }, 1);
+    evidence.stale({ at: cellKey(), lowMs: 100, highMs: 900, many: 1 }, 1);
     const staleness = evidence.part(0).scopes[0]?.staleReads;
     expect(staleness).toMatchObject({ exact: 1, bounded: 1 });
     expect(quantile(staleness?.low ?? { count: 0, sum: 0, max: 0, zero: 0, buckets: [] }, 1)).toBeCloseTo(

@@ -2,7 +2,6 @@ import { describe, expect, test } from '@jest/globals';
 import { sumCells, sumScopes } from '../../../../migration/report/evidence/sums.ts';
 import type { EvidenceStore } from '../../../../migration/report/shadow/evidence-store.ts';
 import { buildReport } from '../../../../migration/report/build.ts';
-import { sumOf } from '../../../../migration/report/counts.ts';
 import { greatestValue } from '../../../../migration/report/evidence/histogram.ts';
 import { findingsOf } from '../../../../migration/report/findings.ts';
 import { facts } from '../synthetic.ts';
@@ -13,6 +12,7 @@ import { SourceDouble } from './source-double.ts';
 import { must } from '../../../../src/kernel/assert.ts';
 import { quantileRange, rangeText, shareAbove } from '../../../../migration/report/staleness.ts';
 import { FakePhases, ruleOf } from '../../../support/live-gateway.ts';
+import { sumOf } from '../../../../migration/report/counts.ts';
 
 /** Two gateways of two regions before one source. */
 async function pair(
@@ -58,11 +58,10 @@ describe('a write at another gateway', () => {
         b.copy(entry);
       }
       await a.time.advance(6000);
-      const { arrivals, staleReads: staleness, versionsBehind } = countsOf(b);
+      const { arrivals, staleReads: staleness } = countsOf(b);
       expect([arrivals.low.sum, arrivals.high.sum, staleness.low.sum, staleness.high.sum]).toEqual([
         2800, 2800, 2000, 2000,
       ]);
-      expect(versionsBehind[1]).toBe(20);
     },
   );
 
@@ -275,9 +274,7 @@ describe('a gateway that is started again', () => {
     const report = await reportOf();
     expect(findingsOf(report).join(' ')).not.toContain('confidence');
     expect(findingsOf(report).join(' ')).toContain('Not seen: how many of 40 reads before the upgrade');
-    expect([report.staleness?.high.n, report.versionsBehind?.[0], sumOf(must(report.tvis), 'n')]).toEqual([
-      40, 0, 0,
-    ]);
+    expect(report.staleness?.high.n).toBe(40);
   });
 
   test('keeps what a release without periods had counted, until a window is restarted', async () => {
