@@ -1,5 +1,6 @@
 import { afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { StatusBody } from '../../migration/status.ts';
+import type { Report } from '../../migration/report/model.ts';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
 import { FleetClient } from '../support/fleet-client.ts';
 import { FleetProcess } from '../support/fleet-process.ts';
@@ -64,7 +65,12 @@ describeRealConsul('a fleet with a gateway of the last release and one of today'
       source = new FleetClient(consul.url, { token: root });
       const config = {
         acl: { ...acl, tokens: { default: root } },
-        migration: { source: consul.url, token: root, limits: { lag: '30s', hold: '10s' } },
+        migration: {
+          source: consul.url,
+          token: root,
+          limits: { lag: '30s', hold: '10s' },
+          shadow: { percent: 100 },
+        },
       };
       fleet = await FleetProcess.start({ detectsFailures: true, regions: ['eu'], program: first, config });
       const g2 = await fleet.add({ name: 'g2', region: 'eu', program: second });
@@ -85,6 +91,11 @@ describeRealConsul('a fleet with a gateway of the last release and one of today'
         }
       }
       expect((await source.key('lock'))?.session).toBe(session);
+      // Each release reads the other's evidence.
+      for (const gateway of fleet.gateways) {
+        const { coverage, gateways = [] } = await gateway.json<Report>(`${base}/report`);
+        expect([coverage.absent, gateways.map(({ compared }) => compared > 0)]).toEqual([[], [true, true]]);
+      }
       for (const [nth, { agent }] of fleet.gateways.entries()) {
         expect(await fleet.gateway(agent.nodeName).json(`${base}/host`, { node: 'host' })).toMatchObject({
           consul: { keeping: { problems: [] } },
