@@ -10,7 +10,7 @@ import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { consulIndexMax } from './routed-request.ts';
+import { consulIndexMax } from '../consul/rules/consul-index.ts';
 
 /** A register, and the index that a client has read for it. */
 type Condition = RequestOf<typeof calls.consulIndexes>[number];

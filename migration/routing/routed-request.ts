@@ -1,6 +1,7 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { ApiRequest, RouteResult } from '../../compat/wire/http.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
+import { consulIndexMax } from '../consul/rules/consul-index.ts';
 
 /** How a request is answered. Undefined: by this gateway's own route. */
 export type Routed = RouteResult | ProxiedRequest | undefined;
@@ -8,9 +9,6 @@ export type Routed = RouteResult | ProxiedRequest | undefined;
 export function isBlocking({ options }: RoutedRequest): boolean {
   return options.index > 0;
 }
-
-/** A gateway's index is a time in microseconds, far above any index of Consul. */
-export const consulIndexMax = 2 ** 50;
 
 /** Whether the request is a blocking query with an index that Consul has returned. */
 export function hasConsulIndex({ options }: RoutedRequest): boolean {

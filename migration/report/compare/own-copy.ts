@@ -5,6 +5,7 @@ import { decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { defaultBounds } from '../../consul/read/http-consul-reader.ts';
 import { gatewayHealthCheck } from '../../consul/rules/gateway-nodes.ts';
 import { gatewayNodePrefix } from '../../consul/rules/gateway-names.ts';
+import { consulIndexMax } from '../../consul/rules/consul-index.ts';
 
 // During a migration a gateway forwards some reads to Consul. `migrate compare` must not send those, or it would compare Consul
 // with itself.
@@ -68,9 +69,25 @@ export async function ownCopyOf(
   }
   const gateways = rules.length === 0 ? [] : status.gateways.map(({ name }) => name.toLowerCase());
   if (!compared.some(({ phase }) => phase === 'local-reads')) return { requester: gateway, gateways };
-  // In `local-reads` only consistent reads go to Consul.
-  const request: Requester['request'] = (asked) =>
-    gateway.request({ ...asked, path: asked.path.replace(/([?&])consistent\b/, '$1stale') });
+  // In `local-reads` the copy serves stale reads, unless it is too old or has gaps.
+  const request: Requester['request'] = async (asked) => {
+    const read = await gateway.request({
+      ...asked,
+      path: asked.path.replace(/([?&])consistent\b/, '$1stale'),
+    });
+    if (read.kind !== 'answer') return read;
+    // The response to a transaction has indexes only in its body.
+    const index = Number(
+      read.header('x-consul-index') ?? /"ModifyIndex": ?(\d+)/.exec(read.body.toString())?.[1],
+    );
+    // A gateway sends 1 where it has no index.
+    if (!(index > 1 && index <= consulIndexMax)) return read;
+    throw new ConnectionError(
+      'refused',
+      `${gateway.address} forwards reads to Consul because its copy is too old or has gaps, so this command would compare ` +
+        'Consul with itself. Use "grapevine migrate verify", which reads the gateway\'s own copy',
+    );
+  };
   return { requester: { address: gateway.address, request }, gateways };
 }
 

@@ -26,6 +26,22 @@ test('in local-reads no read is consistent, because the gateway would forward it
   expect(gateway.paths.at(-1)).toBe('/v1/kv/app/x/?recurse&stale');
 });
 
+test.each([
+  ['a list', '57', '[]'],
+  ['a transaction', undefined, '{"Results":[{"KV":{"Key":"a","ModifyIndex":57}}]}'],
+])(
+  'in local-reads %s that Consul has served for an old copy stops the comparison',
+  async (_, index, body) => {
+    const gateway = gatewayIn({ '': 'local-reads' });
+    const { requester } = await ownCopyOf(gateway, below(''));
+    gateway.request = () =>
+      Promise.resolve({ kind: 'answer', status: 200, header: () => index, body: Buffer.from(body) });
+    await expect(
+      requester.request({ method: 'GET', path: '/v1/kv/?consistent', bytesMax: 1 }),
+    ).rejects.toThrow('its copy is too old');
+  },
+);
+
 test.each(['passthrough', 'mirror', 'dual', 'shadow'])(
   'a comparison over a prefix in %s is refused',
   async (phase) => {
