@@ -161,7 +161,6 @@ export function openMigrator(
     proxy,
     identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     datacenters,
-    onAclChanged: (id) => access.expire(id),
     callerOf: (secret) => {
       const resolution = access.resolve(secret);
       return resolution instanceof Promise ? resolution.then(callerOf) : callerOf(resolution);
@@ -255,6 +254,7 @@ export function openMigrator(
   });
   const ownAcl = consul && aclOfSource(consul, settings.source?.addresses, settings.source?.aclStaleMsMax);
   if (ownAcl !== undefined) serveAcl(gateway, ownAcl);
+  serve(gateway, calls.aclsChanged, (ids) => access.changed(ids));
   const origin = ownAcl ?? aclOfPeers(gateway, peers);
   const access = new SourceAccess({
     gateway,

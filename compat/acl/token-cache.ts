@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { LRUCache } from 'lru-cache';
 import type { AclSettings } from './acl-settings.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
@@ -32,6 +33,9 @@ export interface TokenStore {
  */
 export class TokenUndecided extends Error {}
 
+/** The store responds, but does not show policies. What a token could do before may have changed, so no down policy applies. */
+export class RulesUnreadable extends Error {}
+
 type Lifetimes = Pick<AclSettings, 'tokenTtlMs' | 'policyTtlMs' | 'roleTtlMs' | 'downPolicy'>;
 
 export interface TokenCacheOptions extends Scene, Lifetimes {
@@ -54,8 +58,11 @@ interface Resolved {
   /** When the time to live of the first part of it is over: of the token, of a role or of a policy. */
   readonly untilMs: number;
   readonly expiresMs: number | undefined;
-  /** The IDs of the token, its roles and its policies. */
+  /** The IDs of the token, its roles and its policies, and the name of its auth method. */
   readonly madeOf?: readonly string[];
+  readonly token?: TokenRecord;
+  /** How often `outdate` had been called when the look-up began. */
+  readonly generation: number;
 }
 
 /** A token that nobody knows is asked for again after this: it may have been made a moment ago. */
@@ -88,6 +95,9 @@ export class TokenCache {
   readonly #roles: Lasting<Grants | null>;
   /** The store did not answer the last question in time. Nobody waits for it who has rights to go on with. */
   #isSilent = false;
+  #generation = 0;
+  /** The latest generation that began with a change of roles or policies. */
+  #rulesGeneration = 0;
 
   constructor(options: TokenCacheOptions) {
     this.#options = options;
@@ -105,9 +115,11 @@ export class TokenCache {
     if (held === undefined || this.#newTokens.has(secret)) return this.#newTokens.resolve(secret, queueAs);
     // Expiry counts at once, whether the store answers or not.
     if (held.expiresMs !== undefined && held.expiresMs <= expiryClockMs()) return notFound;
-    if (monoMs() < held.untilMs) return held.resolution;
-    const asked = this.#ask(secret, downPolicy === 'extend-cache');
-    const waits = downPolicy !== 'async-cache' && !(downPolicy === 'extend-cache' && this.#isSilent);
+    const isOutdated = held.generation < this.#generation;
+    if (!isOutdated && monoMs() < held.untilMs) return held.resolution;
+    const policy = isOutdated && downPolicy === 'async-cache' ? 'extend-cache' : downPolicy;
+    const asked = this.#ask(secret, policy === 'extend-cache');
+    const waits = policy !== 'async-cache' && !(policy === 'extend-cache' && this.#isSilent);
     return waits ? asked : held.resolution;
   }
 
@@ -118,6 +130,17 @@ export class TokenCache {
     for (const changes of this.#changesMeanwhile) changes.add(id);
     for (const [key, held] of [...this.#tokens])
       if (held.madeOf?.includes(id) === true) this.#tokens.delete(key);
+  }
+
+  /** To be called when any token, or anything at all, may have changed. What was known of it counts only while the store is down. */
+  outdate(what: 'tokens' | 'all'): void {
+    this.#generation += 1;
+    this.#isSilent = false;
+    this.#asked.clear();
+    if (what === 'tokens') return;
+    this.#rulesGeneration = this.#generation;
+    this.#policies.clear();
+    this.#roles.clear();
   }
 
   policyWarnings(): readonly PolicyWarning[] {
@@ -139,10 +162,12 @@ export class TokenCache {
     if (under !== undefined) return under;
     const done = new AbortController();
     const asked = this.#resolved(secret).finally(() => {
-      this.#asked.delete(secret);
+      if (this.#asked.get(secret) === inTime) this.#asked.delete(secret);
       done.abort();
     });
-    const inTime = isImpatient ? Promise.race([asked, this.#patience(done.signal, secret)]) : asked;
+    const inTime: Promise<Resolution> = isImpatient
+      ? Promise.race([asked, this.#patience(done.signal, secret)])
+      : asked;
     this.#asked.set(secret, inTime);
     return inTime;
   }
@@ -162,29 +187,50 @@ export class TokenCache {
   async #resolved(secret: string): Promise<Resolution> {
     const { store, monoMs, tokenTtlMs } = this.#options;
     const atMs = monoMs();
+    const generation = this.#generation;
     const changes = new Set<string>();
     this.#changesMeanwhile.add(changes);
     try {
       const token = await store.token(secret);
       this.#isSilent = false;
       if (token === null) {
-        this.#keep(secret, { resolution: notFound, untilMs: atMs + unknownMs, expiresMs: undefined });
+        this.#keep(secret, {
+          resolution: notFound,
+          untilMs: atMs + unknownMs,
+          expiresMs: undefined,
+          generation,
+        });
         return notFound;
       }
       if ('kind' in token) {
         const expiresMs = token.kind === 'caller' ? token.caller.expiresMs : undefined;
         if (token.kind === 'unavailable') this.#tokens.delete(keyOf(secret));
-        else this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs });
+        else this.#keep(secret, { resolution: token, untilMs: atMs + tokenTtlMs, expiresMs, generation });
         return token;
       }
-      const { resolution, untilMs, madeOf = [] } = await this.#callerOf(secret, token);
+      const {
+        resolution,
+        untilMs,
+        madeOf = [],
+      } = this.#unchanged(secret, token) ?? (await this.#callerOf(secret, token));
       if (madeOf.some((id) => changes.has(id))) return await this.#resolved(secret);
       if (resolution.kind !== 'unavailable') {
         const first = Math.min(untilMs, atMs + tokenTtlMs);
-        this.#keep(secret, { resolution, untilMs: first, expiresMs: token.expiresMs, madeOf });
+        this.#keep(secret, {
+          resolution,
+          untilMs: first,
+          expiresMs: token.expiresMs,
+          madeOf,
+          token,
+          generation,
+        });
       }
       return resolution;
     } catch (error) {
+      if (error instanceof RulesUnreadable) {
+        this.#tokens.delete(keyOf(secret));
+        return { kind: 'unavailable', message: error.message };
+      }
       this.#isSilent = true;
       return this.#whileDown(secret, error);
     } finally {
@@ -192,7 +238,14 @@ export class TokenCache {
     }
   }
 
-  async #callerOf(secret: string, token: TokenRecord): Promise<Omit<Resolved, 'expiresMs'>> {
+  /** Each login outdates all tokens. Their permissions need not be worked out again for that. */
+  #unchanged(secret: string, token: TokenRecord): Resolved | undefined {
+    const held = this.#tokens.get(keyOf(secret));
+    if (held === undefined || held.generation < this.#rulesGeneration) return undefined;
+    return this.#options.monoMs() < held.untilMs && isDeepStrictEqual(held.token, token) ? held : undefined;
+  }
+
+  async #callerOf(secret: string, token: TokenRecord): Promise<Omit<Resolved, 'expiresMs' | 'generation'>> {
     const readRoles = await Promise.all(token.roles.map((id) => this.#roles.get(id)));
     const roles = readRoles.flatMap(({ value }) => value ?? []);
     const ids = new Set([token, ...roles].flatMap(({ policies }) => policies));
@@ -213,7 +266,7 @@ export class TokenCache {
     return {
       resolution: { kind: 'caller', caller },
       untilMs,
-      madeOf: [token.accessorId, ...token.roles, ...ids],
+      madeOf: [token.accessorId, ...token.roles, ...ids, ...(token.authMethod ? [token.authMethod] : [])],
     };
   }
 
@@ -232,7 +285,8 @@ export class TokenCache {
   }
 
   #keep(secret: string, resolved: Resolved): void {
-    this.#tokens.set(flat(keyOf(secret)), resolved);
+    const key = flat(keyOf(secret));
+    if (resolved.generation >= (this.#tokens.peek(key)?.generation ?? 0)) this.#tokens.set(key, resolved);
   }
 }
 
@@ -264,6 +318,11 @@ class Lasting<T> {
   expire(id: string): void {
     this.#held.delete(id);
     this.#reading.delete(id);
+  }
+
+  clear(): void {
+    this.#held.clear();
+    this.#reading.clear();
   }
 
   async get(id: string): Promise<Dated<T>> {

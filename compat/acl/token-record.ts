@@ -21,6 +21,8 @@ export interface Grants {
 export interface TokenRecord extends Grants {
   readonly accessorId: string;
   readonly description?: string | undefined;
+  /** The auth method whose login has made the token. */
+  readonly authMethod?: string | undefined;
   /** Ids of roles. */
   readonly roles: readonly string[];
   /** Milliseconds since the epoch; undefined: never. */

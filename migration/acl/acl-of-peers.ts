@@ -7,6 +7,7 @@ import { tokenVerdictsForm } from './consul-verdicts.ts';
 import { ask, serve, type CallingGateway, type RequestOf, type ServingGateway } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { maybe } from '../calls/schemas.ts';
+import { MissingRight } from './source-tokens.ts';
 
 // A gateway without `migration.source` asks a gateway that has it. The question includes the client's secret, because only the
 // secret identifies the token.
@@ -24,12 +25,14 @@ const tokenForm = z
     ...grants,
     accessorId: z.string(),
     description: maybe(z.string()),
+    authMethod: maybe(z.string()),
     roles: z.array(z.string()).readonly(),
     expiresMs: maybe(z.number()),
     legacyRules: maybe(z.string()),
   })
   .nullable();
 const policyForm = z.object({ id: z.string(), rules: z.string(), datacenters }).nullable();
+const indexesForm = z.object({ tokens: z.number(), policies: z.number(), roles: z.number() });
 
 /** Serves Consul's ACLs to gateways that have no `migration.source`. */
 export function serveAcl(gateway: ServingGateway, origin: AclOrigin): void {
@@ -38,6 +41,8 @@ export function serveAcl(gateway: ServingGateway, origin: AclOrigin): void {
     switch (what) {
       case 'acl':
         return origin.acl();
+      case 'indexes':
+        return origin.indexes();
       case 'token':
         return tokens.token(id);
       case 'policy':
@@ -64,10 +69,11 @@ export function aclOfPeers(gateway: CallingGateway, peers: Pick<Peers, 'list'>):
         why = errorText(error);
       }
     }
-    throw new Error(why);
+    throw MissingRight.namedIn(why) ?? new Error(why);
   };
   return {
     acl: async () => z.enum(sourceAcls).parse(await askAny({ what: 'acl', id: '' })),
+    indexes: async () => indexesForm.parse(await askAny({ what: 'indexes', id: '' })),
     verdicts: async (id, acl) => tokenVerdictsForm.parse(await askAny({ what: 'verdicts', id, acl })),
     tokens: {
       token: async (id) => tokenForm.parse(await askAny({ what: 'token', id })),

@@ -1,5 +1,6 @@
 import type { TokenStore } from '../../compat/acl/token-cache.ts';
 import type { SourceAcl } from '../../src/state/migration/phases.ts';
+import { readAclIndexes, type AclIndexes } from './acl-changes.ts';
 import { keptAgentSettings } from './agent-settings.ts';
 import { askVerdicts, type TokenVerdicts } from './consul-verdicts.ts';
 import { readSourceAcl } from './read-acl.ts';
@@ -14,6 +15,8 @@ export interface AclOrigin {
   readonly copies?: Pick<StaleFallback, 'changed' | 'onOutdated'>;
   /** Rejects without a response. */
   acl(): Promise<SourceAcl>;
+  /** Rejects without a response. */
+  indexes(): Promise<AclIndexes>;
   /** What Consul itself allows a token: see `askVerdicts`. */
   verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
 }
@@ -34,6 +37,7 @@ export function aclOfSource(consul: Consul, addresses: readonly string[] = [], s
           { cause },
         );
       }),
+    indexes: () => readAclIndexes(consul.forClient),
     verdicts: (secret, acl) => askVerdicts(forVerdicts, secret, acl),
   };
 }

@@ -12,6 +12,7 @@
 // A3. While Consul does not respond, a token keeps the permissions that were read last, and an unknown token gets an error. So
 //     does a token that is known to have changed since. A gateway stands in for Consul's servers, which never apply the down
 //     policies `allow` and `deny` to their own tokens.
+// A4. While Consul responds, a change of its ACLs outdates the cache (acl-changes.ts).
 
 import {
   callerWith,
@@ -28,6 +29,7 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 import { isOver } from '../ports/is-over.ts';
 import type { Phases } from '../ports/parts.ts';
 import { storedDatacenter } from '../consul/cluster/source-traits.ts';
+import { AclWatch } from './acl-changes.ts';
 import type { AclOrigin } from './acl-origin.ts';
 import { OnlyAgentAnswered } from './read-acl.ts';
 import { inTime } from '../../src/kernel/clock.ts';
@@ -79,10 +81,17 @@ export class SourceAccess implements AccessControl {
     | { readonly acl: SourceAcl; readonly id: string | undefined; readonly tokens: TokenCache }
     | undefined;
   readonly #seen = new Map<string, string>();
+  readonly #watch: AclWatch;
 
   constructor(options: SourceAccessOptions) {
     this.#options = options;
-    const { copies } = options.origin;
+    const { origin, gateway } = options;
+    this.#watch = new AclWatch(
+      gateway.clock,
+      () => origin.indexes(),
+      (what) => this.#cache?.tokens.outdate(what),
+    );
+    const { copies } = origin;
     if (copies !== undefined) copies.onOutdated = (id) => this.#cache?.tokens.expire(id);
   }
 
@@ -104,10 +113,14 @@ export class SourceAccess implements AccessControl {
     this.#seen.delete(secret);
   }
 
-  /** See `TokenCache.expire`. */
-  expire(id: string): void {
-    this.#options.origin.copies?.changed(id);
-    this.#cache?.tokens.expire(id);
+  /** To be called when Consul has acknowledged a change of ACLs. `ids`: see `TokenCache.expire`. */
+  changed(ids: readonly string[]): void {
+    for (const id of ids) {
+      this.#options.origin.copies?.changed(id);
+      this.#cache?.tokens.expire(id);
+    }
+    // The IDs do not cover everything: the legacy API names a token by its secret.
+    this.#cache?.tokens.outdate('tokens');
   }
 
   policyWarnings(): readonly PolicyWarning[] {
@@ -138,7 +151,13 @@ export class SourceAccess implements AccessControl {
     const acl = this.#acl;
     if (acl === 'off') return noAccessControl.resolve(secret);
     if (secret !== '' && secret === settings.recoveryToken) return recovery;
-    if (acl !== undefined) return tokensOf(acl).resolve(secret, queueAs);
+    if (acl !== undefined) {
+      const checking = this.#watch.untilChecked();
+      return (
+        checking?.then(() => this.#resolve(secret, tokensOf, queueAs)) ??
+        tokensOf(acl).resolve(secret, queueAs)
+      );
+    }
     if (this.#endedUnenforced) return noAccessControl.resolve(secret);
     return this.#ask().then(
       () => this.#resolve(secret, tokensOf, queueAs),

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { TokenStore } from '../../compat/acl/token-cache.ts';
+import { RulesUnreadable, type TokenStore } from '../../compat/acl/token-cache.ts';
 import type { Grants, PolicyRecord, TokenRecord } from '../../compat/acl/token-record.ts';
 import { anonymousSecret } from './ask-servers.ts';
 import { KeyListPolicy } from './key-list-policy.ts';
@@ -28,6 +28,7 @@ const tokenForm = z.object({
   ...grants,
   AccessorID: z.string(),
   Description: z.string().nullish(),
+  AuthMethod: z.string().nullish(),
   Roles: links,
   ExpirationTime: z.string().nullish(),
   Rules: z.string().nullish(),
@@ -44,9 +45,18 @@ const policyForm = z.object({
   Datacenters: z.array(z.string()).nullish(),
 });
 
+const lacksRead = 'the migration token lacks acl:read at Consul';
+const isUnknown = 'Consul does not know the migration token';
+
 /** A permission that the migration token lacks at Consul; `message` names it. */
-export class MissingRight extends Error {
+export class MissingRight extends RulesUnreadable {
   override readonly name = 'MissingRight';
+
+  /** From the message of a failed call to another gateway. */
+  static namedIn(message: string): MissingRight | undefined {
+    const cause = [lacksRead, isUnknown].find((each) => message.includes(each));
+    return cause === undefined ? undefined : new MissingRight(cause);
+  }
 }
 
 /**
@@ -73,6 +83,7 @@ export class SourceTokens implements TokenStore {
       ...grantsOf(token),
       accessorId: token.AccessorID,
       description: token.Description || undefined,
+      authMethod: token.AuthMethod || undefined,
       roles: idsOf(token.Roles),
       expiresMs: token.ExpirationTime ? Date.parse(token.ExpirationTime) : undefined,
       legacyRules: token.Rules || undefined,
@@ -132,9 +143,9 @@ export class SourceTokens implements TokenStore {
       if (found !== null || (await this.token(this.#consul.token)) !== null) return found;
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
-      throw new MissingRight('the migration token lacks acl:read at Consul');
+      throw new MissingRight(lacksRead);
     }
-    throw new MissingRight('Consul does not know the migration token');
+    throw new MissingRight(isUnknown);
   }
 
   /** Null: Consul says that there is no such thing. Its versions say so in two ways. */

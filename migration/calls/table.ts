@@ -25,6 +25,8 @@ import type { GatewayStatus } from '../status.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { datacenterProgressForm } from '../ports/heard-datacenters.ts';
 
+/** See acl/acl-changes.ts. */
+export const aclsTrustedMs = 1000;
 export const changesMax = 4000;
 const changeCursor = z.object({
   run: z.number(),
@@ -257,7 +259,7 @@ export const calls = {
         )
         .readonly(),
       /** The servers whose metrics the gateway reads. */
-      watched: z.array(label).readonly(),
+      watched: z.array(label).readonly().default([]),
       /** What could not be checked, in sentences. */
       unseen: z.array(z.string()).readonly(),
     }),
@@ -327,13 +329,20 @@ export const calls = {
   consulAcl: call({
     topic: 'source-acl',
     request: z.object({
-      what: z.enum(['acl', 'token', 'policy', 'role', 'key-list-policy', 'verdicts']),
+      what: z.enum(['acl', 'token', 'policy', 'role', 'key-list-policy', 'verdicts', 'indexes']),
       /** The secret of a token, or the id of a policy or role; else ''. */
       id: z.string().max(4096),
       acl: z.enum(sourceAcls).optional(),
     }),
     reply: z.unknown(),
     limitMs: () => 5000,
+  }),
+  /** Consul has acknowledged a change of the tokens, roles, policies or auth methods with these IDs or names. */
+  aclsChanged: call({
+    topic: 'acls-changed',
+    request: z.array(z.string()).readonly(),
+    reply: nothing,
+    limitMs: () => aclsTrustedMs,
   }),
   /** Compares what tokens may do at the gateway with what they may do at Consul. */
   aclVerdicts: call({

@@ -89,8 +89,6 @@ export interface PartContext {
   /** The other datacenters that Consul knows. */
   readonly datacenters?: { readonly isIncomplete: boolean; names(): Promise<readonly string[]> } | undefined;
   readonly evidence: EvidenceSink;
-  /** To be called with the ID of a token, role or policy that a client has changed at Consul through this gateway. */
-  readonly onAclChanged?: (id: string) => void;
   /** Resolves a client's token to its current permissions. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
 }

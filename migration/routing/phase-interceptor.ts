@@ -27,6 +27,7 @@ import {
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
+import { changedByRequest, tellAclChange } from '../acl/acl-changes.ts';
 import { AclPause } from '../acl/acl-pause.ts';
 import { ForwardedRenewals } from '../locks/forwarded-renewals.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
@@ -308,9 +309,9 @@ export class PhaseInterceptor implements Interceptor {
     if (paused !== undefined) return { kind: 'deferred', reply: this.#afterAclPause(asked, paused) };
     const passed = this.#source.pass(asked);
     if (passed.kind !== 'proxied') return passed;
-    const reply = this.aclPause.forwarded(passed.reply).then((response) => {
-      if (response.status === 200 && asked.request.rest !== '')
-        this.#context.onAclChanged?.(asked.request.rest);
+    const reply = this.aclPause.forwarded(passed.reply).then(async (response) => {
+      const changed = response.status === 200 ? changedByRequest(asked.request) : undefined;
+      if (changed !== undefined) await tellAclChange(this.#context.gateway, changed);
       return response;
     });
     // The request goes on when its client leaves. Consul might otherwise apply it after a pause has been confirmed.

@@ -72,7 +72,7 @@ describe.each([
     async (isUsed) => {
       if (isUsed) expect(await mayRead()).toBe(true);
       [leader, slowAt] = [changed, path];
-      access.expire(id);
+      access.changed([id]);
       const asked = mayRead();
       await until(() => staleReads === 1);
       await leaderResponds();
@@ -103,9 +103,10 @@ test("after one server's copy has lacked a token, that of another does not bring
 });
 
 test('copies count again once the leader has shown a change', async () => {
-  access.expire('p1');
+  access.changed(['p1']);
   await mayRead();
   [nowMs, slowAt] = [60_000, '/policy/'];
-  access.expire('a1');
-  expect([await mayRead(), staleReads, late.length]).toEqual([true, 1, 1]);
+  access.changed(['a1']);
+  // The leader holds the read of the policy, and that of the policies' index.
+  expect([await mayRead(), staleReads, late.length]).toEqual([true, 1, 2]);
 });
