@@ -38,6 +38,7 @@ import type {
   SyncSameMessage,
   SyncVectorMessage,
 } from './sync-messages.ts';
+import { takeoversMax } from './sync-messages.ts';
 
 // Messages between gateways of one datacenter about the log and the state. They tolerate loss, duplication and
 // reordering: each says something that stays true, or asks for something.
@@ -415,7 +416,7 @@ export const replicationMessage: Schema<ReplicationMessage> = union<ReplicationM
     51,
     extended<Omit<LogTellMessage, 'kind'>>(
       { by: nodeId, origin: originId, head: seq, forked: flag },
-      { wallMs },
+      { wallMs, takeovers: list(uint(), takeoversMax) },
     ),
   ],
 });

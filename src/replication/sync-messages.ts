@@ -28,7 +28,12 @@ export interface LogTellMessage {
   readonly forked: boolean;
   /** As in `HeadsMessage`, so that a gateway knows the fleet's time before it logs anything. */
   readonly wallMs?: number;
+  /** The terms of the takeovers that the sender knows. Left out if there are none. */
+  readonly takeovers?: readonly number[];
 }
+
+/** The highest terms fit into a packet. */
+export const takeoversMax = 100;
 
 /** Opens a sync: digests of all that the asker has seen, bucket by bucket (see `OriginTable`). */
 export interface SyncOpenMessage {

@@ -3,6 +3,7 @@ import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { Effect, Input } from '../../src/node/machine-port.ts';
+import { protocolMax, protocolMin } from '../../src/node/protocol.ts';
 import { Replica } from '../../src/node/replica/replica.ts';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { startupMsMax } from '../../src/node/startup/startup-check.ts';
@@ -62,8 +63,8 @@ class Node {
         datacenter: 'dc1',
         region: 'eu',
         tags: {},
-        protocolMin: 1,
-        protocolMax: 1,
+        protocolMin,
+        protocolMax,
       },
       cluster: replica.cluster,
       incarnation: this.#incarnation,

@@ -3,8 +3,10 @@ import { startupMsMax } from '../../src/node/startup/startup-check.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { put } from '../node/machine.ts';
+import { readReplica } from './lib/clients.ts';
 import { Disk } from './lib/disk.ts';
 import { QuietFleet } from './lib/quiet-fleet.ts';
+import { creating } from './lib/three-regions.ts';
 
 const once = (key: string): Command => ({
   kind: 'kv-put',
@@ -167,5 +169,36 @@ test.each([0, 1])(
       expect(await timed()).toBeLessThan(2 * usualMs + 50);
       await world.pass(200);
     }
+  },
+);
+
+test.each(['1', '2', '3', '4', '5'])(
+  'a restarted owner decides nothing in a zone that was taken over, seed %s',
+  async (seed) => {
+    const [first, second] = ['00000000-0000-4000-8000-000000000001', '00000000-0000-4000-8000-000000000002'];
+    const world = await QuietFleet.start(3, 3, seed);
+    const [heir, old] = [world.at(0), world.at(1)];
+    await world.do(heir, { kind: 'zone-delegate', prefix: 'x/', toNodeId: old.nodeId });
+    await world.do(old, creating(second, old.name, { ttl: '' }));
+    await world.pass(1000);
+    old.crash('killed');
+    await world.pass(30_000);
+    await world.do(heir, { kind: 'zone-takeover', prefix: 'x/', reason: 'test' });
+    await world.do(heir, creating(first, heir.name, { ttl: '' }));
+    expect(await world.do(heir, put('x/leader', '1', { kind: 'acquire', session: first }))).toMatchObject({
+      applied: true,
+    });
+
+    world.fleet.restart(old);
+    const requests = [put('x/leader', '2', { kind: 'acquire', session: second }), put('x/order', 'paid')];
+    const outcomes = await world.result(Promise.all(requests.map((each) => world.send(old, each))));
+    const [isGranted, isAcknowledged] = outcomes.map((each) => each.kind === 'kv' && each.applied);
+    await world.pass(10_000);
+    const isLost = isAcknowledged && readReplica(heir, 'x/order').value === null;
+    expect({ isGranted, isLost, isStarting: old.process.machine.isStarting }).toEqual({
+      isGranted: false,
+      isLost: false,
+      isStarting: false,
+    });
   },
 );

@@ -40,6 +40,8 @@ export interface StartupCheckOptions {
   readonly isHeadKnown: (counts: (nodeId: string) => boolean) => boolean;
   /** Whether a gateway that `counts` was asked for it, and has not reported. */
   readonly isHeadAwaited: (counts: (nodeId: string) => boolean) => boolean;
+  /** See `MissedTakeovers.areAwaited`. */
+  readonly lacksTakeover: () => boolean;
 }
 
 /**
@@ -64,6 +66,8 @@ interface LostEntries {
  * have reached a single one. A gateway that gets too few reports, as the only survivor of a power cut does, goes on after
  * `startupMsMax`.
  *
+ * A zone may also have been taken over meanwhile. The check is not over while a gateway has reported a takeover that is not here.
+ *
  * At a server of a group, a majority of that group is enough. The server then takes part in the group at once, and only what it
  * logs itself waits for the other live gateways.
  */
@@ -73,6 +77,7 @@ export class StartupCheck {
   #dueMs: number;
   #lost: LostEntries | undefined;
   #hasGroupReported = false;
+  #lacksTakeover = false;
 
   constructor(options: StartupCheckOptions) {
     this.#options = options;
@@ -87,18 +92,20 @@ export class StartupCheck {
 
   /** Whether the gateway may vote in its group, and forward to it. */
   get mayVote(): boolean {
-    return this.#isOver || (this.#hasGroupReported && this.#lost === undefined);
+    return this.#isOver || (this.#hasGroupReported && this.#lost === undefined && !this.#lacksTakeover);
   }
 
-  /** When `update` must be called at the latest; Infinity once the check is over. */
+  /** When `update` must be called at the latest; Infinity once the check is over, or while only a message can end it. */
   get nextMs(): number {
-    return this.#isOver ? Infinity : this.#dueMs;
+    return this.#isOver || this.#lacksTakeover ? Infinity : this.#dueMs;
   }
 
   /** At the end of a batch: returns the result if the check is over now, and was not before. */
   update({ monoMs }: Instant): StartupCheckResult | undefined {
     if (this.#isOver) return undefined;
     this.#hasGroupReported ||= this.#options.hasGroupReported();
+    this.#lacksTakeover = this.#options.lacksTakeover();
+    if (this.#lacksTakeover) return undefined;
     const result = this.#lost === undefined ? this.#byReports(monoMs) : this.#byEntries(this.#lost, monoMs);
     this.#isOver = result !== undefined;
     return result;
