@@ -21,8 +21,13 @@ ask() {
 printable() { tr -d '\000-\010\013-\037\177'; }
 quoted() { printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")"; }
 
-# on ADDRESS COMMAND: runs it there as root.
-on() { ssh -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 -- "$1" "sudo -n sh -c $(quoted "$2")"; }
+# on ADDRESS COMMAND: runs it there as root. Secrets travel on standard input, so the options override whatever in ssh's configuration
+# would echo that input (a terminal), give it to another program, drop it, or not wait for the command. OpenSSH before 8.7 lacks three
+# of the options. IgnoreUnknown replaces the user's own list, so it names everything.
+on() {
+  ssh -T -o 'IgnoreUnknown=*' -o StdinNull=no -o ForkAfterAuthentication=no -o SessionType=default -o RemoteCommand=none \
+    -o PermitLocalCommand=no -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 -- "$1" "sudo -n sh -c $(quoted "$2")"
+}
 
 # change ADDRESS COMMAND: as `on`. The command of an interrupted run may still be running, so this waits for it.
 change() { on "$1" "exec 9>/run/grapevine-script.lock && flock 9 || exit; $2"; }

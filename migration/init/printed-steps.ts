@@ -47,6 +47,10 @@ export const grapevine = ({ flags }: Fleet, words: string): string =>
 
 const asRoot = (address: string, command: string): string => `ssh ${shellWord(address)} sudo ${command}`;
 
+/** The file has secrets. Without -T, ssh's configuration could force a terminal, which would echo them. */
+const sendFile = (address: string, flags: string, from: string, to: string): string =>
+  `ssh -T ${shellWord(address)} sudo install ${flags} /dev/stdin ${to} < ${shellWord(from)}`;
+
 function print(step: Step, runner: Runner): Printed {
   switch (step.kind) {
     case 'start-beside-servers':
@@ -181,14 +185,11 @@ export function nameGatewaysText({ region: { name, addresses } }: StepOf<'name-g
 /** Only root may read the copy, until the agent's unit gives it to the group of Consul's unit. */
 function installOwnFile(address: string, from: string, owner?: string): string {
   const flags = owner === undefined ? '-D' : `-o ${shellWord(owner)} -D`;
-  return asRoot(address, `install ${flags} -m 600 /dev/stdin ${ownFile} < ${shellWord(from)}`);
+  return sendFile(address, `${flags} -m 600`, from, ownFile);
 }
 
 function installForGateway(address: string, from: string, name: string): string {
-  return asRoot(
-    address,
-    `install -D -m 640 -g grapevine /dev/stdin /etc/grapevine.d/${name} < ${shellWord(from)}`,
-  );
+  return sendFile(address, '-D -m 640 -g grapevine', from, `/etc/grapevine.d/${name}`);
 }
 
 function swapCommand({ flags }: Supervisor): string {

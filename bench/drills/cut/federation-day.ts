@@ -82,7 +82,9 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     assert.match(said, /port 8311 within a datacenter, and on port 8312/);
     for (const step of said.split(/^\d+\. /m).slice(1))
       for (const line of commandsIn(step)) {
-        const machine = day.site.machines.find(({ address }) => line.startsWith(`ssh ${address} `));
+        const machine = day.site.machines.find(({ address }) =>
+          line.replace(' -T ', ' ').startsWith(`ssh ${address} `),
+        );
         day.printed.push({ line, datacenter: must(machine?.datacenter ?? /dc\d/.exec(step)?.[0]) });
       }
     const finishing = day.printed.flatMap(({ line, datacenter }) =>

@@ -106,6 +106,12 @@ test.each(Object.entries(ways))('no script has a secret, forces a swap or skips 
     expect(text).not.toMatch(/the-gossip-key|the-migration-token|-force|-skip|-yes/);
 });
 
+test.each(Object.entries(ways))('a printed command that sends a file gets no terminal: %s', (_, steps) => {
+  const commands = steps.flatMap((step) => printedStep(step, { kind: 'systemd' }).commands);
+  const sending = commands.filter((command) => /^ssh .* < /.test(command));
+  expect(new Set(sending.map((command) => command.split(' ')[1]))).toEqual(new Set(['-T']));
+});
+
 test('a script lists all machines with their names as text, and changes none while a server cannot be reached', async () => {
   const { code, stdout, stderr, reached } = await runWithoutMachines(must(scripts(ways['in place'])[0]), {
     CONSUL_HTTP_TOKEN: 'token',

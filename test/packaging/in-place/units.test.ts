@@ -34,7 +34,7 @@ const isGateway = async ({ api }: Machine): Promise<boolean> =>
   (await api.get('/v1/grapevine/ready')).status !== 404;
 /** The runbook has other names for machines and local files. */
 const isInRunbook = (line: string): boolean =>
-  readFileSync('docs/runbook.md', 'utf8').includes(line.replaceAll(/^ssh \S+ | < .*/g, ''));
+  readFileSync('docs/runbook.md', 'utf8').includes(line.replaceAll(/^ssh (-T )?\S+ | < .*/g, ''));
 
 // What units and packages do when a step fails or a machine reboots. `npm run chaos -- cut` has the same site under load. Each test goes
 // on from the one before.
