@@ -7,6 +7,7 @@ const callForm = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('top') }),
   z.object({ kind: z.literal('dependencies') }),
   z.object({ kind: z.literal('purge'), prefix: z.string() }),
+  z.object({ kind: z.literal('erase') }),
 ]);
 
 export type IncidentCall = z.infer<typeof callForm>;
@@ -24,6 +25,8 @@ const waitMs: Readonly<Record<IncidentCall['kind'], number>> = {
   top: 3000,
   dependencies: 1500,
   purge: 10_000,
+  // A gateway reads its whole database.
+  erase: 300_000,
 };
 
 /** Makes a call at every gateway of this datacenter that has not left, this one included. */
@@ -39,7 +42,18 @@ export class AllGateways {
   readonly answer = async (body: Uint8Array): Promise<Uint8Array> =>
     pack(await this.#serve(callForm.parse(unpack(body))));
 
-  async ask<T>(call: IncidentCall, form: z.ZodMiniType<T>): Promise<Replies<T>> {
+  /** Purges the history, and then has the databases erased. That may take long, so only gateways that have replied are waited for. */
+  async purge(prefix: string): Promise<Replies<unknown>> {
+    const purged = await this.ask({ kind: 'purge', prefix }, z.unknown());
+    const erased = await this.ask({ kind: 'erase' }, z.unknown(), (name) => purged.replies.has(name));
+    return { ...erased, missed: [...purged.missed, ...erased.missed].toSorted() };
+  }
+
+  async ask<T>(
+    call: IncidentCall,
+    form: z.ZodMiniType<T>,
+    isAsked = (_name: string) => true,
+  ): Promise<Replies<T>> {
     const fleet = this.#fleet;
     const [replies, missed] = [new Map<string, T>(), [] as string[]];
     const ask = async (member: ReturnType<GossipFleet['self']>): Promise<unknown> => {
@@ -53,7 +67,7 @@ export class AllGateways {
     await Promise.all(
       fleet
         .members('lan')
-        .filter(({ state }) => state !== 'left')
+        .filter(({ state, facts }) => state !== 'left' && isAsked(facts.name))
         .map((member) =>
           ask(member)
             .then((reply) => replies.set(member.facts.name, form.parse(reply)))

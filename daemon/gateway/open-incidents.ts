@@ -21,7 +21,7 @@ import type { State } from './open-state.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { Task } from '../../src/kernel/task.ts';
 
-export interface IncidentParts extends Pick<State, 'journal' | 'space'> {
+export interface IncidentParts extends Pick<State, 'journal' | 'space' | 'store'> {
   readonly config: AgentConfig;
   readonly fleet: RunningFleet;
   readonly log: Log;
@@ -101,6 +101,7 @@ export function openIncidents(parts: IncidentParts): Incidents {
 
   const gateways = new AllGateways(fleet.port, async (call) => {
     if (call.kind === 'purge') return purge(call.prefix);
+    if (call.kind === 'erase') return parts.store.eraseDeleted().then(() => ({}));
     if (call.kind === 'top') return look();
     const steps = ownDependencies(
       fleet.machine.replica.view,
@@ -114,7 +115,7 @@ export function openIncidents(parts: IncidentParts): Incidents {
     port: {
       keys,
       checks,
-      purge: (prefix) => gateways.ask({ kind: 'purge', prefix }, z.unknown()),
+      purge: (prefix) => gateways.purge(prefix),
       recentCounts: () => gateways.ask({ kind: 'top' }, recentCountsForm),
       dependencies: () => gateways.ask({ kind: 'dependencies' }, dependenciesForm),
       describeToken: (accessorId, secret) => describeToken(serve, accessorId, secret).catch(() => undefined),

@@ -1,4 +1,4 @@
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
@@ -128,6 +128,23 @@ describe.each([
     expect(await owner.cli('snapshot', 'save', archive)).toMatchObject({ code: 0 });
     const unpacked = gunzipSync(readFileSync(archive));
     expect(['new-plain', 'beforeStamp'].map((each) => unpacked.includes(each))).toEqual([true, false]);
+  });
+
+  test('after a purge, no file of any gateway has the deleted value', async () => {
+    const holders = (): string[] =>
+      fleet.gateways.flatMap(({ agent: { dataDir } }) =>
+        readdirSync(dataDir, { recursive: true, withFileTypes: true })
+          .filter((entry) => entry.isFile())
+          .map(({ parentPath, name }) => join(parentPath, name))
+          .filter((file) => readFileSync(file).includes('LEAKED-')),
+      );
+    await owner.putKey('leak/key', 'LEAKED-'.repeat(2000));
+    await changesOf('leak/key');
+    await owner.ask('DELETE', '/v1/kv/leak/key', '');
+    expect(await changesOf('leak/key')).toHaveLength(2);
+    expect(holders().join()).toContain('grapevine.db');
+    expect(await asked.cli('kv', 'history', '-purge', 'leak/')).toMatchObject({ code: 0 });
+    expect(holders()).toEqual([]);
   });
 
   test('a gateway that was away shows the gap, and a purge names it until it is back', async () => {

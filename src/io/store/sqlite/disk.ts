@@ -1,5 +1,6 @@
-import { closeSync, fdatasync, fdatasyncSync, fstatSync, ftruncateSync, openSync } from 'node:fs';
+import { closeSync, fdatasync, fdatasyncSync, fstatSync, ftruncateSync, openSync, readSync } from 'node:fs';
 import type Database from 'better-sqlite3';
+import { must } from '../../../kernel/assert.ts';
 import { pageBytes } from './rows.ts';
 import { asSqliteError, schemaVersion, type OpenDatabase } from './open.ts';
 
@@ -17,6 +18,9 @@ const logBytesMax = 64 * 1024 * 1024;
 
 /** It is shortened by so much at a time: the system takes about a millisecond to free each MiB. */
 const shorteningBytes = 4 * 1024 * 1024;
+
+/** The log has a header, and then a frame for each page that a commit has written (https://sqlite.org/fileformat2.html#walformat). */
+const frameOffset = (frame: number): number => 32 + frame * (24 + pageBytes);
 
 /** What SQLite tells of its log, in pages. */
 interface LogState {
@@ -109,6 +113,27 @@ export class SqliteDisk {
       this.#error = asSqliteError(error as NodeJS.ErrnoException);
     }
     return true;
+  }
+
+  /** The numbers of the pages that are in the log. */
+  loggedPages(): ReadonlySet<number> {
+    const [pages, number] = [new Set<number>(), Buffer.alloc(4)];
+    for (let frame = must(this.#logState.get()).log - 1; frame >= 0; frame--) {
+      readSync(this.#log.now, number, 0, 4, frameOffset(frame));
+      pages.add(number.readUInt32BE());
+    }
+    return pages;
+  }
+
+  /**
+   * Cuts the frames of earlier logs off the file of the log. Call it at the end of a checkpoint.
+   * @throws unless that checkpoint has moved all commits into the file of the database
+   */
+  emptyLog(): void {
+    if (this.#error !== undefined) throw this.#error;
+    // A complete checkpoint leaves its own commit of one page.
+    if (this.#logState.get()?.log !== 1) throw new Error("a reader still uses SQLite's log");
+    ftruncateSync(this.#log.now, frameOffset(1));
   }
 
   /** Calls once, when the disk is no longer busy. */

@@ -1,11 +1,12 @@
 import { closeSync, fdatasync, fstatSync, openSync, read, statSync } from 'node:fs';
 import { open as openFile } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import Database from 'better-sqlite3';
 import { must } from '../../../kernel/assert.ts';
 import type { Sql } from './sql.ts';
 import { SqliteDisk } from './disk.ts';
+import { eraseUnusedBytes } from './erase.ts';
 import { freePagesOf, type ReadAt } from './free-pages.ts';
 import type { OpenDatabase } from './open.ts';
 import { SqliteThread } from './thread.ts';
@@ -16,6 +17,11 @@ const copyBytes = 1024 * 1024;
 const readersMsMax = 120_000;
 
 const pollMs = 20;
+
+/** An erasure lets the event loop go on after so many pages, and flushes after so many, so that commits do not wait behind it. */
+const [erasedPagesPerTurn, erasedPagesPerFlush] = [64, 4096];
+
+const stoppedText = 'the gateway has stopped';
 
 /** Between two steps by which a long log is shortened. */
 const shorteningMs = 1000;
@@ -88,6 +94,25 @@ export class SqliteFile {
     await this.#copyUsedPages(to).finally(() => this.#endUse());
   }
 
+  /**
+   * Removes what was deleted or overwritten before the call from the file and from the log, while the database is in use.
+   *
+   * 1. The file is erased in steps. Commits stay in the log meanwhile, and their pages may have copies of the old bytes.
+   * 2. A checkpoint moves those pages into the file. They are erased before the next commit, and SQLite forgets its cached pages.
+   */
+  async eraseDeleted(): Promise<void> {
+    const { disk } = this;
+    if (disk === undefined) return;
+    while (!(await this.#useWhole(disk, () => disk.emptyLog()))) await sleep(pollMs);
+    try {
+      await this.#eraseFile();
+      while (!(await this.#eraseLoggedPages(disk))) await sleep(pollMs);
+      await promisify(fdatasync)(this.#openDescriptor);
+    } finally {
+      this.#endUse();
+    }
+  }
+
   /** Closes the database. After a failed flush it throws instead: SQLite would delete its log, which the next start needs. */
   close(): void {
     this.#thread?.close();
@@ -103,17 +128,67 @@ export class SqliteFile {
   }
 
   /** Moves all commits into the file, and keeps later ones out of it. Answers false while others use the file. */
-  #useWhole(disk: SqliteDisk): Promise<boolean> {
-    return new Promise((resolve, reject) =>
-      disk.whenIdle(() => {
-        if (this.#isInUse) return resolve(false);
-        disk.startCheckpoint(() => {
-          if (disk.error !== undefined) return reject(disk.error);
-          this.#use();
-          resolve(true);
-        });
-      }),
-    );
+  #useWhole(disk: SqliteDisk, first?: () => void): Promise<boolean> {
+    return this.#checkpointThen(disk, () => {
+      if (this.#isInUse) return undefined;
+      return () => {
+        first?.();
+        this.#use();
+      };
+    });
+  }
+
+  /** `prepare` runs before a checkpoint, and its result after it, with no commit in between. Without a result nothing is done. */
+  #checkpointThen(disk: SqliteDisk, prepare: () => (() => void) | undefined): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const orReject = (work: () => void) => (): void => {
+        try {
+          if (disk.error !== undefined) throw disk.error;
+          if (!this.#open.db.open) throw new Error(stoppedText);
+          work();
+        } catch (error) {
+          reject(error);
+        }
+      };
+      disk.whenIdle(
+        orReject(() => {
+          const finish = prepare();
+          if (finish === undefined) return resolve(false);
+          disk.startCheckpoint(
+            orReject(() => {
+              finish();
+              resolve(true);
+            }),
+          );
+        }),
+      );
+    });
+  }
+
+  async #eraseFile(): Promise<void> {
+    const steps = eraseUnusedBytes(this.#openDescriptor);
+    for (let pages = 1; this.#open.db.open && steps.next().done !== true; pages++) {
+      if (pages % erasedPagesPerFlush === 0) await promisify(fdatasync)(this.#openDescriptor);
+      else if (pages % erasedPagesPerTurn === 0) await nextTurn();
+    }
+  }
+
+  /** Returns false while others use the file, too. */
+  #eraseLoggedPages(disk: SqliteDisk): Promise<boolean> {
+    return this.#checkpointThen(disk, () => {
+      if (this.#users > 1) return undefined;
+      const pages = disk.loggedPages();
+      return () => {
+        disk.emptyLog();
+        Array.from(eraseUnusedBytes(this.#openDescriptor, pages));
+        this.#open.db.pragma('shrink_memory');
+      };
+    });
+  }
+
+  get #openDescriptor(): number {
+    if (this.#descriptor === undefined) throw new Error(stoppedText);
+    return this.#descriptor;
   }
 
   #openSnapshot(): Database.Database | undefined {

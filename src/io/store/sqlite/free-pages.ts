@@ -17,10 +17,17 @@ export async function freePagesOf(readAt: ReadAt, fileBytes: number): Promise<Fr
   const trunks = new Set([0]);
   for (let trunk = header.readUInt32BE(32); trunk < isFree.length && !trunks.has(trunk);) {
     trunks.add(trunk);
-    const page = await readAt((trunk - 1) * pageBytes, pageBytes);
-    const end = Math.min(page.length, 8 + 4 * page.readUInt32BE(4));
-    for (let at = 8; at < end; at += 4) isFree[page.readUInt32BE(at)] = 1;
-    trunk = page.readUInt32BE(0);
+    const { leaves, next } = parseTrunk(await readAt((trunk - 1) * pageBytes, pageBytes));
+    for (const leaf of leaves) isFree[leaf] = 1;
+    trunk = next;
   }
   return { pageBytes, isFree };
+}
+
+/** A trunk page of the freelist names free pages, and the next trunk page or 0. */
+export function parseTrunk(page: Buffer): { leaves: number[]; next: number; usedBytes: number } {
+  const usedBytes = Math.min(page.length, 8 + 4 * page.readUInt32BE(4));
+  const leaves = [];
+  for (let at = 8; at < usedBytes; at += 4) leaves.push(page.readUInt32BE(at));
+  return { leaves, next: page.readUInt32BE(0), usedBytes };
 }

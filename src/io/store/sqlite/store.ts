@@ -434,6 +434,11 @@ export class SqliteStore implements Store {
     return this.#file.copy(file);
   }
 
+  /** Removes all that was deleted or overwritten so far from the files of the database. It reads them whole. */
+  eraseDeleted(): Promise<void> {
+    return this.#file.eraseDeleted();
+  }
+
   close(): void {
     this.#file.close();
   }
