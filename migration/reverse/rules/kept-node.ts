@@ -18,9 +18,15 @@ const deadOutput = 'The light agent is not live or unreachable';
 export function otherOwner({ node, hasOwnName }: WantedNode, found: NodeReading): string | undefined {
   if (hasOwnName) return isFleetReading(found) ? undefined : nameTakenText;
   const id = stringOf(found.node?.raw ?? {}, 'ID');
-  if (id === '' || id.toLowerCase() !== stringOf(node, 'ID').toLowerCase())
+  if (id === '' ? !hasLostId(node, found) : id.toLowerCase() !== stringOf(node, 'ID').toLowerCase())
     return `Consul's node of this name has the ID ${JSON.stringify(id)}, and is another host's: rename one of them, or remove the one that is gone with force-leave`;
   return found.services.has('consul') ? "Consul's node of this name is a server: rename the host" : undefined;
+}
+
+/** A catalog registration without an ID removes the node's ID. Consul's agent would restore it with its next sync. */
+function hasLostId(own: JsonObject, { node, checks }: NodeReading): boolean {
+  const hasOwnAddress = stringOf(node?.raw ?? {}, 'Address') === stringOf(own, 'Address');
+  return checks.has('serfHealth') && (checks.has(gatewayHealthCheck) || hasOwnAddress);
 }
 
 /**

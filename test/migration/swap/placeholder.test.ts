@@ -292,6 +292,14 @@ describeRealConsul('a placeholder', () => {
     expect(await checksOf('host')).toEqual({ serfHealth: 'passing', 'grapevine-health': 'passing' });
   });
 
+  test('a host keeps its node after a registration without an ID, and restores the ID', async () => {
+    const nodeOf = async (): Promise<{ ID: string; Address: string }> =>
+      (await source.json<{ Node: { ID: string; Address: string } }>('/v1/catalog/node/host')).Node;
+    await source.json('/v1/catalog/register', { Node: 'host', Address: (await nodeOf()).Address });
+    expect((await nodeOf()).ID).toBe('');
+    expect([await exported('host', id, 'alive'), (await nodeOf()).ID]).toEqual([undefined, id]);
+  });
+
   test('is not kept alive by starts that keep failing, and is again once one has succeeded', async () => {
     const isBeatenBy = async (hold: () => void): Promise<boolean> => {
       placeholder.release();
