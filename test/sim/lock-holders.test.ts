@@ -76,7 +76,7 @@ describe('locks that a group grants', () => {
     'another region': () => world.of(us),
   };
 
-  describe.each(Object.entries(sides))('with holders at %s', (_side, sideOf) => {
+  describe.each(Object.entries(sides))('with holders at %s', (where, sideOf) => {
     test.each(Object.entries(directions))('are given up in time if that %s', async (direction, cutOf) => {
       world = await ThreeRegions.start();
       const { quiet } = world;
@@ -101,7 +101,9 @@ describe('locks that a group grants', () => {
         ),
         client(gateway, 'db').ask('PUT', '/v1/txn', '[{"KV":{"Verb":"get","Key":"app/db/go"}}]'),
       ].map(async (answer) => (await answer).status);
-      expect(await quiet.result(Promise.all(statuses))).toEqual([200, 200, 200, 500, 500, 500]);
+      // In the owner's region, every default read needs the leader.
+      const other = where === 'another region' ? 200 : 500;
+      expect(await quiet.result(Promise.all(statuses))).toEqual([other, other, 200, 500, 500, 500]);
     });
 
     test.each(['1', '2', '3'])(
