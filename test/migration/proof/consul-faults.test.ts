@@ -38,7 +38,7 @@ describeNeeding(['go'], 'clients that share keys and locks', () =>
       for (const link of testbed.links) link.cut();
       await sleep(faultMs);
       for (const link of testbed.links) link.heal();
-      await testbed.expectUnharmed('the cut');
+      await expect(testbed.expectUnharmed('the cut')).resolves.toBeUndefined();
     }, 600_000);
 
     test('when Consul is restored from an older snapshot after the cutover, and loses its leader in the rollback', async () => {

@@ -152,7 +152,16 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
       .map(({ ID }) => ['PUT', `/v1/session/renew/${ID}`, undefined] as const);
     const isOfNode = (path: string): boolean => path.startsWith('/v1/session/node/');
     const asked = authorityOf(phase) === 'here' ? reads.filter((path) => !isOfNode(path)) : reads;
-    const requests = [...asked.map((path) => ['GET', path, undefined] as const), ...writes, ...renewals];
+    // In local-reads the gateways serve only the stale reads of keys.
+    const isOfKeys = (path: string): boolean => path.startsWith('/v1/kv/');
+    const stale = asked
+      .filter((path) => phase === 'local-reads' && isOfKeys(path))
+      .map((path) => `${path}${path.includes('?') ? '&' : '?'}stale`);
+    const requests = [
+      ...[...asked, ...stale].map((path) => ['GET', path, undefined] as const),
+      ...writes,
+      ...renewals,
+    ];
     const property = fc.asyncProperty(policyTexts, policyTexts, async (text, ofAnybody) => {
       await setDefaultRights(ofAnybody);
       await new Promise((resolve) => setTimeout(resolve, ttlMs + 20));
@@ -163,7 +172,10 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
         const compare = async ([method, path, body]: (typeof requests)[number]): Promise<void> => {
           // A gateway without a source answers only what is decided or read here.
           // The source answers about sessions until everything is decided here.
-          const isReadHere = method === 'GET' && !path.startsWith('/v1/session/');
+          const isReadHere =
+            method === 'GET' &&
+            !path.startsWith('/v1/session/') &&
+            (!isOfKeys(path) || path.endsWith('stale'));
           const side = isReadHere ? readerOf(phase) : authorityOf(phase);
           const urls = [consul.url, first.agent.url, ...(side === 'here' ? [second.agent.url] : [])];
           const [there, ...here] = await Promise.all(urls.map((url) => ask(url, method, path, body, token)));
