@@ -2,16 +2,19 @@
 //
 // The group's register names the keys (`GroupValue.unfinished`), and a read of them
 // waits until the last batch is here. In another region it waits only while the group's log keeps arriving, so that a cut
-// stops no reads.
+// stops no reads. In the group's region it is refused once that log has been silent for `rpc_hold_timeout`. A takeover ends both.
 
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
+import { noLeaderText } from '../../src/node/groups/group-leader.ts';
 import { groupOrigin, readGroups, type Unfinished } from '../../src/state/groups.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
+import type { Unconfirmed } from './fleet-port.ts';
+import { zonesInScope } from './zones-in-scope.ts';
 
 /** A reader in another region waits this long for the next entry of the group's log. */
 const silentMsMax = 2000;
@@ -42,13 +45,24 @@ export class UnfinishedWrites {
   untilChanged(scopes: readonly ReadScope[]): Promise<void> | undefined {
     this.#readMarks();
     for (const [id, open] of this.#open) {
-      if (!this.#isAwaited(id, open) || !scopes.some((scope) => this.#overlaps(scope, open.unfinished)))
-        continue;
+      if (this.#awaitedZone(id, open, scopes) === undefined) continue;
       if (this.#change === undefined) {
         const change = (this.#change = Promise.withResolvers());
         void change.promise.then(this.#clock.after(silentMsMax, () => this.#wake()));
       }
       return this.#change.promise;
+    }
+    return undefined;
+  }
+
+  /** Why a read should stop waiting: the group has lost its majority in the middle of the write, or is out of reach. */
+  stalled(scopes: readonly ReadScope[]): Unconfirmed | undefined {
+    this.#readMarks();
+    for (const [id, open] of this.#open) {
+      if (this.#clock.monoMs() - open.head.sinceMs < this.#machine.holdMs) continue;
+      const zone = this.#awaitedZone(id, open, scopes);
+      if (zone !== undefined)
+        return { kind: 'unconfirmed', zone, owner: this.#machine.ownerName(id) ?? id, reason: noLeaderText };
     }
     return undefined;
   }
@@ -84,6 +98,15 @@ export class UnfinishedWrites {
 
   #headOf(groupId: string): number {
     return contiguousHead(this.#machine.replica.originLog(groupOrigin(groupId))?.seen ?? []);
+  }
+
+  /** The zone in which a read waits for this write. A group cannot finish a write in a zone that was taken over. */
+  #awaitedZone(groupId: string, open: Open, scopes: readonly ReadScope[]): string | undefined {
+    if (!this.#isAwaited(groupId, open)) return undefined;
+    return scopes
+      .filter((scope) => this.#overlaps(scope, open.unfinished))
+      .flatMap((scope) => zonesInScope(this.#machine.replica.zones, scope))
+      .find(({ ownerId }) => ownerId === groupId)?.prefix;
   }
 
   #isAwaited(groupId: string, { head }: Open): boolean {

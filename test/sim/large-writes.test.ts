@@ -104,3 +104,22 @@ test('other keys do not wait meanwhile, and a part that never arrives stops no r
   await world.quiet.until(() => served.length === 2);
   expect([served, left(far) > 1 && left(far) < count]).toEqual([['other', 'routes/?keys'], true]);
 });
+
+test('if the group fails in the middle, reads of its keys are refused, and served again after a takeover', async () => {
+  const leader = world.actor(eu);
+  const survivor = must(world.of(eu).find((each) => each !== leader));
+  const http = world.httpAt(survivor);
+  const statuses: number[] = [];
+  const read = async (): Promise<void> => {
+    void http('GET', '/v1/kv/routes/?keys&stale').then(({ status }) => statuses.push(status));
+    await world.quiet.pass(15_000);
+  };
+  void world.quiet.send(leader, replacement);
+  while (left(survivor) === count) await world.quiet.pass(1);
+  for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
+  await read();
+  await world.quiet.do(must(world.of(us)[0]), { kind: 'zone-takeover', prefix: '', reason: 'test' });
+  await world.quiet.pass(2000);
+  await read();
+  expect(statuses).toEqual([500, 200]);
+});
