@@ -278,7 +278,7 @@ is_cut_over() {
 # After a cutover, that command would be a rollback.
 serve_reads() {
   is_chosen "$1" || return 0
-  title "Copying the data of $1, and letting the gateways serve reads"
+  title "Copying the data of $1, and letting the gateways serve the catalog and stale reads"
   if is_cut_over "$1"; then say 'The cutover has begun, so no phase is changed.' && return; fi
   gateways "$1" migrate run -to local-reads </dev/null || stop 'the migration has not reached local-reads.'
 }
@@ -330,7 +330,7 @@ compare_reports() {
   case $code in
     0) ;;
     4) say 'The diff had too little data for some lines. For another comparison, run this script again later.' ;;
-    *) stop 'the diff has found something worse, or could not compare. "grapevine migrate run -to shadow" lets Consul serve reads again.' ;;
+    *) stop 'the diff has found something worse, or could not compare. "grapevine migrate run -to shadow" lets Consul serve all reads again.' ;;
   esac
 }
 

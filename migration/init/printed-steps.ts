@@ -97,7 +97,7 @@ function print(step: Step, runner: Runner): Printed {
       return { text: `Read the plan. Then ${pointText}.`, commands: [grapevine(step.fleet, 'migrate plan')] };
     case 'serve-reads':
       return {
-        text: 'Copy the data, and let the gateways serve reads.',
+        text: 'Copy the data, and let the gateways serve the catalog and stale reads.',
         commands: [grapevine(step.fleet, 'migrate run -to local-reads')],
       };
     case 'save-report':
