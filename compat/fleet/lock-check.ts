@@ -170,7 +170,7 @@ export class LockCheck {
     const asked = this.#port.confirm(scope).finally(() => this.#questions.delete(subject));
     // A gateway that has just started has not seen the owner silent yet.
     const isNew = this.#port.freshness(scope).lastContactMs >= neverProvedMs;
-    const verdict = (isNew ? asked : inTime(this.#port.clock, confirmMsMax, asked)).then((said) => {
+    const verdict = (isNew ? asked : this.#inTime(asked)).then((said) => {
       if (said?.kind === 'confirmed') return this.#noteConfirmed(subject, askedMs);
       const text = said
         ? notOwnedText({ ...said, kind: 'not-owned' })
@@ -179,6 +179,15 @@ export class LockCheck {
     });
     this.#questions.set(subject, verdict);
     return verdict;
+  }
+
+  /** Counts the owner's time in steps, so that a stall of this gateway does not use it up while the reply waits here. */
+  async #inTime(asked: Promise<Confirmation>): Promise<Confirmation | undefined> {
+    for (let ms = 0; ms < confirmMsMax; ms += checkEveryMs) {
+      const said = await inTime(this.#port.clock, checkEveryMs, asked);
+      if (said !== undefined) return said;
+    }
+    return undefined;
   }
 
   #noteConfirmed(subject: string, askedMs: number): undefined {

@@ -140,7 +140,7 @@ export const agentServiceRoutes: readonly AgentRoute[] = [
     state: 'differs',
     note:
       'Answers once the service is on disk and in the catalog. Refuses `Connect.SidecarService` and the ids `consul` ' +
-      'and `serfHealth`. Of ids that differ only in case, the catalog shows the one that was registered last.',
+      'and `serfHealth`. Of ids that differ only in case, the catalog shows the last.',
   },
   {
     path: '/v1/agent/service/deregister/',
