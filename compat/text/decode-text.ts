@@ -7,5 +7,6 @@ import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-lite.js
  */
 export function decodeText(bytes: Uint8Array): { readonly text: string; readonly isValid: boolean } {
   const isUtf16 = getBOMEncoding(bytes)?.startsWith('utf-16') === true;
-  return { text: legacyHookDecode(bytes), isValid: isUtf16 || isUtf8(bytes) };
+  const text = legacyHookDecode(bytes);
+  return { text, isValid: isUtf16 ? !text.includes('\uFFFD') : isUtf8(bytes) };
 }

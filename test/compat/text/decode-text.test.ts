@@ -16,3 +16,7 @@ test.each([
 test('a Windows code page is not taken for UTF-8', () => {
   expect(decodeText(Buffer.from('café', 'latin1'))).toEqual({ text: 'caf\ufffd', isValid: false });
 });
+
+test('UTF-16 that was cut in the middle of a character is not valid', () => {
+  expect(decodeText(utf16.subarray(0, -1)).isValid).toBe(false);
+});
