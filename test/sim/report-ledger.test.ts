@@ -151,7 +151,8 @@ test('each figure contains the truth in at least 90 % of the seeds, before and a
       busyEveryMs: rng.pick([200, 1000]),
       writesAt: seed % 2 === 0 ? [0] : [0, 1, 2],
     };
-    const plan = { migratesCatalog: of === 'services', skewMs: rng.pick([0, 10, 500]) };
+    // The watchers measure the copy, so they must stay at it: the limit of its age is above every fault.
+    const plan = { migratesCatalog: of === 'services', skewMs: rng.pick([0, 10, 500]), lagMsMax: 30_000 };
     await atFarSite(`${seed}`, plan, async (site) => {
       const { fleet, pass } = site.scene;
       const disturb = async (): Promise<void> => {
@@ -162,6 +163,8 @@ test('each figure contains the truth in at least 90 % of the seeds, before and a
         await pass(4000);
         await site.order('resume', {});
       };
+      // Without any key a gateway returns the index 1. That may be Consul's, so a watch with it goes to Consul.
+      await site.request(site.scene.owner, 'PUT', 'first', 'x');
       const oneWayMs = rng.pick([40, 150, 300, 700]);
       site.delay(oneWayMs);
       const before = await site.window(
