@@ -12,7 +12,7 @@
 // M2. Parts reach Consul through consul/consul.ts, other gateways through calls/calls.ts, and their own gateway through ports/.
 
 import type { AccessControl } from '../compat/acl/access-control.ts';
-import type { CopyOfConsul } from '../compat/fleet/before-read.ts';
+import type { CopyOfConsul } from '../compat/wire/freshness.ts';
 import type { Interceptor } from '../compat/http/interceptor.ts';
 import type { MigrationPort } from '../compat/routes/grapevine/migration-port.ts';
 import { callerOf } from '../compat/acl/rights.ts';

@@ -197,7 +197,7 @@ async function copiesText(api: Api, { json }: FollowFlags): Promise<string> {
 }
 
 function changeText(change: CopyChange, verb: string): string {
-  const { Written, Extra, ExtraNames, MadeLocal, Differing = 0, DifferingNames = [] } = change;
+  const { Written, Extra, ExtraNames, MadeLocal, Differing, DifferingNames } = change;
   const made = MadeLocal === 0 ? '' : `, make ${count(MadeLocal, 'token')} local`;
   const listed = (label: string, names: readonly string[], all: number): readonly string[] => [
     ...names.map((name) => `${label}: ${printable(name)}`),

@@ -1,11 +1,10 @@
 import { inTime, type Clock } from '../../src/kernel/clock.ts';
 import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
-import type { Demand, Fresh, NotFresh } from '../wire/freshness.ts';
+import { neverProvedMs, type Demand, type Fresh, type NotFresh } from '../wire/freshness.ts';
 import { isOfKeys, type ReadScope } from '../wire/read-scope.ts';
 import { notOwnedText } from '../wire/refusal-reply.ts';
 import type { Confirmation, Freshness } from './fleet-port.ts';
 import type { LockHolders, OwnLock } from './lock-holders.ts';
-import { neverProvedMs } from './zone-freshness.ts';
 
 interface LockCheckPort {
   readonly clock: Clock;

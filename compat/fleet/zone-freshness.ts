@@ -1,4 +1,5 @@
 import type { ZoneValue } from '../../src/state/values.ts';
+import { neverProvedMs } from '../wire/freshness.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import type { Freshness } from './fleet-port.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
@@ -27,12 +28,6 @@ export interface FreshnessSource {
   /** Whether the gateway can be reached. */
   readonly reachable: (nodeId: string) => boolean;
 }
-
-/**
- * LastContact when there was no proof since the start: a year. It exceeds any `max_stale` and fits into Go's
- * durations.
- */
-export const neverProvedMs = 365 * 24 * 3600 * 1000;
 
 /**
  * How long the result for a scope of several gateways is reused. The reused proof may be older than the newest one,

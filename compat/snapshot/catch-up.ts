@@ -2,7 +2,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { externalNodes } from '../../src/state/zones/zones.ts';
 import { duration } from '../text/format.ts';
 import type { FleetPort, ZoneView } from '../fleet/fleet-port.ts';
-import { neverProvedMs } from '../fleet/zone-freshness.ts';
+import { neverProvedMs } from '../wire/freshness.ts';
 import type { Demand } from '../wire/freshness.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { zoneText } from './notes.ts';

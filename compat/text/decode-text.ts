@@ -7,6 +7,5 @@ import { getBOMEncoding, legacyHookDecode } from '@exodus/bytes/encoding-lite.js
  */
 export function decodeText(bytes: Uint8Array): { readonly text: string; readonly isValid: boolean } {
   const isUtf16 = getBOMEncoding(bytes)?.startsWith('utf-16') === true;
-  const text = legacyHookDecode(bytes);
-  return { text, isValid: isUtf16 ? !text.includes('\uFFFD') : isUtf8(bytes) };
+  return { text: legacyHookDecode(bytes), isValid: isUtf16 ? bytes.length % 2 === 0 : isUtf8(bytes) };
 }

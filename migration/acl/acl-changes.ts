@@ -2,15 +2,14 @@
 //
 // 1. A gateway trusts its cache only for a second after it began to read Consul's indexes of ACLs. A new index outdates the cache.
 // 2. A gateway that has forwarded a change tells the others before it acknowledges the change. If one of its region does not
-//    reply, it waits until that gateway's second is over.
+//    reply, it waits until that gateway's second is over (tell-acl-change.ts).
 // 3. If Consul does not show its indexes within a second, the cache counts as during any outage of Consul (source-access.ts, A3).
 
 import { inTime, type Clock } from '../../src/kernel/clock.ts';
-import { askAll, type CallingGateway } from '../calls/calls.ts';
-import { aclsTrustedMs, calls } from '../calls/table.ts';
 import type { Consul } from '../consul/consul.ts';
-import type { ApiRequest } from '../../compat/wire/http.ts';
 import { anonymousAccessorId } from '../../compat/acl/token-record.ts';
+
+export const aclsTrustedMs = 1000;
 
 /** Each rises with every change in its table, also with a deletion. */
 export interface AclIndexes {
@@ -90,25 +89,4 @@ export class AclWatch {
     this.#checkedMs = askedMs;
     return true;
   }
-}
-
-/** The IDs or names of what a write of ACLs changes or deletes. Undefined: it only creates something. */
-export function changedByRequest({ path, rest, caller }: ApiRequest): readonly string[] | undefined {
-  if (path === '/v1/acl/logout') return [caller.accessorId];
-  if (path.startsWith('/v1/acl/destroy/') || path === '/v1/acl/update') return [];
-  // Consul finds an entry whatever the case of its ID.
-  return rest === '' ? undefined : [...new Set([rest, rest.toLowerCase()])];
-}
-
-/** Rule 2. `ids`: of the tokens, roles, policies or auth methods that have changed. */
-export async function tellAclChange(gateway: CallingGateway, ids: readonly string[]): Promise<void> {
-  const startMs = gateway.clock.monoMs();
-  const all = gateway.gateways();
-  const region = all.find(({ nodeId }) => nodeId === gateway.nodeId)?.region;
-  const near = all.filter((each) => each.region === region);
-  const far = all.filter((each) => each.region !== region);
-  void askAll(gateway, far, calls.aclsChanged, ids);
-  const answers = await askAll(gateway, near, calls.aclsChanged, ids);
-  if (answers.some(({ ok }) => !ok))
-    await gateway.clock.sleep(Math.max(0, startMs + aclsTrustedMs - gateway.clock.monoMs()));
 }

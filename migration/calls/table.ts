@@ -1,5 +1,6 @@
 import { z } from 'zod';
 import { sourceAcls } from '../../src/state/migration/phases.ts';
+import { aclsTrustedMs } from '../acl/acl-changes.ts';
 import { checkMsMax, findingsForm } from '../acl/verdict-check.ts';
 import { partSchema } from '../report/evidence/snapshot.ts';
 import { evidenceRequestSchema, restartSchema } from '../report/shadow/evidence-schema.ts';
@@ -25,8 +26,6 @@ import type { GatewayStatus } from '../status.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { datacenterProgressForm } from '../ports/heard-datacenters.ts';
 
-/** See acl/acl-changes.ts. */
-export const aclsTrustedMs = 1000;
 export const changesMax = 4000;
 const changeCursor = z.object({
   run: z.number(),

@@ -13,7 +13,7 @@ import { parseReport, parseThresholds, reportLengthMax } from './parse.ts';
 import { comparisonText, gatesText, reportText } from './report-text.ts';
 import { samplesText } from './samples.ts';
 import { defaultThresholds, type Thresholds } from './thresholds.ts';
-import { tooLarge, wholeBody } from '../../compat/proxy/bodies.ts';
+import { Chunks } from '../../src/kernel/chunks.ts';
 
 // The commands of `grapevine report`. They need nothing but the files, so they run on any machine.
 
@@ -135,13 +135,19 @@ async function readText(
   path: string,
   stream: AsyncIterable<Uint8Array> = createReadStream(path),
 ): Promise<string> {
-  const bytes = await wholeBody(stream, reportLengthMax).catch((error: NodeJS.ErrnoException) => {
-    if (error.message === tooLarge)
-      throw new UnreadableError(`${path}: it is longer than ${reportLengthMax} bytes, which no report is`);
+  const chunks = new Chunks();
+  try {
+    for await (const chunk of stream) {
+      chunks.push(chunk);
+      if (chunks.bytes > reportLengthMax)
+        throw new UnreadableError(`${path}: it is longer than ${reportLengthMax} bytes, which no report is`);
+    }
+  } catch (error) {
     // Node's message for a directory lacks the path.
-    throw error.code === 'EISDIR' ? new UnreadableError(`Cannot read ${path}: it is a directory`) : error;
-  });
-  const { text, isValid } = decodeText(bytes);
+    const isDirectory = (error as NodeJS.ErrnoException).code === 'EISDIR';
+    throw isDirectory ? new UnreadableError(`Cannot read ${path}: it is a directory`) : error;
+  }
+  const { text, isValid } = decodeText(Buffer.concat(chunks.take()));
   if (!isValid) throw new UnreadableError(`${path}: its encoding is neither UTF-8 nor UTF-16`);
   return text;
 }

@@ -9,8 +9,7 @@
 //
 // Without a new proof the copy just gets older: when replication is paused, Consul is down, or the copier cannot be reached.
 
-import type { CopyOfConsul } from '../../compat/fleet/before-read.ts';
-import { neverProvedMs } from '../../compat/fleet/zone-freshness.ts';
+import { neverProvedMs, type CopyOfConsul } from '../../compat/wire/freshness.ts';
 import type { ReadScope } from '../../compat/wire/read-scope.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import { inTime } from '../../src/kernel/clock.ts';

@@ -234,7 +234,7 @@ describe('access control lists are not written', () => {
       const g2 = fleet.gateway('g2');
       await fleet.gateway('g1').kill();
       await fleet.until('g1 has failed', async () => (await g2.members()).get('g1') === memberStatus.failed);
-      await g2.json('/v1/grapevine/zones/takeover', { Prefix: '', Reason: 'it is gone', Force: true });
+      await g2.json('/v1/grapevine/zones/takeover', { Prefix: '', Reason: 'it is gone' });
       const refused = await g2.put('/v1/acl/bootstrap');
       expect([refused.status, refused.text]).toEqual([
         500,

@@ -1,6 +1,7 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { zonesInScope } from '../../../compat/fleet/zones-in-scope.ts';
-import { neverProvedMs, ZoneFreshness } from '../../../compat/fleet/zone-freshness.ts';
+import { ZoneFreshness } from '../../../compat/fleet/zone-freshness.ts';
+import { neverProvedMs } from '../../../compat/wire/freshness.ts';
 import type { ReadScope } from '../../../compat/wire/read-scope.ts';
 import { externalNodes } from '../../../src/state/zones/zones.ts';
 import type { ZoneValue } from '../../../src/state/values.ts';

@@ -91,7 +91,7 @@ describeRealConsul('a plan of a migration', () => {
   });
 
   test('has its lines once more without names, for a token that may not read those', async () => {
-    const { access, needs = [], leftBehind = [], redacted } = await plan();
+    const { access, needs, leftBehind, redacted } = await plan();
     const names = new RegExp(`typo|service_prefix|${consul.nodeName}`, 'g');
     expect(new Set(JSON.stringify([access, needs, leftBehind]).match(names)).size).toBe(3);
     expect(JSON.stringify(redacted)).not.toMatch(names);
