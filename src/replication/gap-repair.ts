@@ -48,6 +48,8 @@ const frequentAttempts = 20;
 const wantSeqsMax = 256;
 /** The same limit while bridges fetch what was missed during a partition. */
 const wantSeqsMaxAfterPartition = 16;
+/** So many missing seqs are asked for even during a sync, while entries wait for a grant. */
+const shortLogSeqsMax = 16;
 /** After so many partial answers the entries are taken to be large, and are fetched by a sync, too. */
 const partialAnswersMax = 3;
 /** How long another member of the region has to fetch many missing entries from afar, before this one does. */
@@ -219,9 +221,11 @@ export class GapRepair {
 
   #ask(gap: Gap, now: Instant): void {
     const nowMs = now.monoMs;
-    const { origins, outbox, topology, stats, isSyncing, requestSync, random } = this.#options;
+    const { origins, applier, outbox, topology, stats, isSyncing, requestSync, random } = this.#options;
     const origin = origins.originAt(gap.row);
-    if (isSyncing(origin)) {
+    // Whole state has the grants after the keys. Entries that wait for a grant may get it sooner from a short log.
+    const mayBringGrant = applier.deferredEntries > 0 && countSeqs(this.#missing(gap.row)) <= shortLogSeqsMax;
+    if (isSyncing(origin) && !mayBringGrant) {
       this.#arm(gap, nowMs + 500);
       return;
     }
