@@ -102,7 +102,7 @@ describeWithTool(process.platform === 'linux' ? 'cc' : 'Linux', 'a gateway whose
     await untilWaiting();
     // A probe a second, and a member that misses one is suspected within the next.
     await sleep(4000);
-    expect((await there.key('app/key'))?.value).toBe('old');
+    expect((await there.key('app/key', 'stale'))?.value).toBe('old');
     expect(other.output()).not.toContain('member suspect');
     goOn();
     await written;

@@ -111,7 +111,7 @@ test('a spare replaces a failed leader although the next leader has flushes of 3
   expect(fleet.servers).toContain('g3');
 });
 
-test('a default read at a spare waits for the last write of the group, but not for a leader that is cut off', async () => {
+test('a default read at a spare waits for the last write of the group, and is refused if the leader is cut off', async () => {
   const { quiet, leader } = await GroupFleet.start(4);
   const spare = quiet.at(3);
   const read = async (): Promise<string | undefined> => {
@@ -120,9 +120,8 @@ test('a default read at a spare waits for the last write of the group, but not f
   };
   expect(await quiet.result(quiet.send(leader, put('k', 'v')).then(read))).toBe('v');
   quiet.cut(spare, leader);
-  const beganMs = quiet.fleet.nowMs;
-  expect(await quiet.result(read())).toBe('v');
-  expect(quiet.fleet.nowMs - beganMs).toBeLessThan(2100);
+  const verdict = spare.process.port.catchUp([{ kind: 'key', key: 'k' }]);
+  expect(await quiet.result(must(verdict))).toMatchObject({ kind: 'unconfirmed' });
 });
 
 test('a group tolerates no failure while a server that has lost its slot waits for a new seat', async () => {

@@ -119,12 +119,15 @@ async function portOf(server: Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
+/** A light agent requires this field of a gateway. The other kinds take any JSON. */
+const readiness = '{"commits":0}';
+
 function serve({ certFile, keyFile }: CertificatePair): Promise<number> {
   const options = { cert: readFileSync(certFile), key: readFileSync(keyFile), allowHTTP1: true };
   return portOf(
     createSecureServer(options, (request, response) => {
       request.resume();
-      if (!request.url.startsWith('/grpc')) return void response.end('{}');
+      if (!request.url.startsWith('/grpc')) return void response.end(readiness);
       response.setHeader('content-type', 'application/grpc');
       response.addTrailers({ 'grpc-status': '0' });
       response.end(Buffer.from([0, 0, 0, 0, 2, 8, 1]));
@@ -143,7 +146,9 @@ const [ofMachine, ofSite, ofSibling, elsewhere, commonName, plain] = [
   await serve(sibling.issueWith('web', names)),
   await serve(machine.issueWith('other', 'subjectAltName=IP:192.0.2.9,IP:2001:db8::9,DNS:other.test')),
   await serve(machine.issueWith('localhost', 'basicConstraints=CA:false')),
-  await portOf(createServer((request, response) => request.resume().on('end', () => response.end('{}')))),
+  await portOf(
+    createServer((request, response) => request.resume().on('end', () => response.end(readiness))),
+  ),
 ];
 const [proxy, socks] = [await startProxy(), await startSocksProxy()];
 const { caFile } = site;

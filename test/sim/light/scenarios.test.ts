@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
+import { coreTag } from '../../../src/node/core-tag.ts';
 import { attachedHealth, rowsOfNode } from '../../../src/state/catalog/attached-nodes.ts';
 import { checkValue, getService, serviceValue } from '../../../src/state/catalog/catalog.ts';
 import type { Command } from '../../../src/state/command.ts';
@@ -30,7 +31,7 @@ const propose = (gateway: SimGateway, command: Command): void =>
 
 test('a gateway with a full core that stops hearing most hosts raises an alert, and fails none that returns in time', async () => {
   const world = await worldWith(1, 21);
-  world.hasFullCores = true;
+  world.gateway(0).propose({ kind: 'set-tag', name: coreTag, value: 'full' });
   const [dead, ...cut] = world.hosts.slice(0, 20);
   must(dead).die();
   for (const host of cut) host.cutFrom.add(world.gateway(0));
@@ -70,7 +71,7 @@ test('requests from before the start do not lead a host to another gateway than 
 
 test('after a mass death, the hosts of a gateway with a full core keep their state for five minutes at most', async () => {
   const world = await worldWith(1, 12);
-  world.hasFullCores = true;
+  world.gateway(0).propose({ kind: 'set-tag', name: coreTag, value: 'full' });
   for (const host of world.hosts) host.die();
   await world.pass(295_000);
   expect(statuses(world, world.hosts)).toEqual(only('passing'));

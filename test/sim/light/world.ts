@@ -41,7 +41,6 @@ export class World {
   readonly rng: Rng;
   /** What gateways have logged as errors. */
   readonly alerts: string[] = [];
-  hasFullCores = false;
   /** The share of requests that arrive only after their sender has given them up. */
   lateShare = 0;
   resolve: Resolve = (secret) => noAccessControl.resolve(secret);
@@ -152,7 +151,6 @@ export class World {
         return { ...peersOf(region), others: others.map(peersOf) };
       },
       ...fleetProbes(machine.replica, loop, port),
-      hasFullCore: () => this.hasFullCores,
       ownsCatalog: () => port.ownsCatalog(),
       massFailureShare: 0.9,
       criticalMsMax: this.#options.criticalMsMax ?? Infinity,
