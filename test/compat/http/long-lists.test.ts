@@ -64,7 +64,8 @@ test('a list of 200 keys is a short one: it is kept as it is sent, and none of i
 
 describe('a long list', () => {
   test('a long list shows one state of the tree, while other clients read and write', async () => {
-    const fixture = await gatewayWith(10_000);
+    // The list is built in slices of time, so a fast core needs this many keys to take enough of them.
+    const fixture = await gatewayWith(40_000);
     const expected = treeOf(fixture);
     let done = false;
     const list = fixture.request('/v1/kv/t/?recurse').finally(() => (done = true));
