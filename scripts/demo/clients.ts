@@ -165,7 +165,7 @@ export class LiveClients {
 
 /** A client that follows one key by blocking queries, as watchers of configuration do. */
 export class Watcher {
-  /** How often the index fell, which no client should see. */
+  /** How often the index fell, which only a rollback may cause. */
   indexFalls = 0;
   last = '';
   readonly #stopping = new AbortController();

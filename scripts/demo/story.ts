@@ -38,6 +38,7 @@ export class Story {
   #lock!: HeldLock;
   #fleet!: Fleet;
   #watcher!: Watcher;
+  #indexFallsMax = 0;
   #beforeMs = 0;
   #hasConsul = false;
 
@@ -215,6 +216,9 @@ export class Story {
   }
 
   async #rollBack(waiting: Waiting): Promise<string> {
+    check(this.#watcher.indexFalls === 0, 'the index of a blocking query went backwards');
+    // Consul then serves default reads again, with its own smaller indexes (docs/consistency.md).
+    this.#indexFallsMax = 1;
     const said = await this.#migrate('cutover', 'local-reads', waiting);
     check(await this.#lock.isUnbroken(this.#source.urls.eu), `${lockKey} was lost in the rollback`);
     return `Consul owns ${prefix} and the lock again. Writes paused for ${pauseIn(said)}.`;
@@ -232,7 +236,7 @@ export class Story {
     check(lost.length === 0, lost.slice(0, 10).join('\n'));
     const { writes, reads, failed, staleOwnReads } = clients.counts;
     check(staleOwnReads === 0, `${plural(staleOwnReads, 'read')} did not show the client's own write`);
-    check(this.#watcher.indexFalls === 0, 'the index of a blocking query went backwards');
+    check(this.#watcher.indexFalls <= this.#indexFallsMax, 'the index of a blocking query went backwards');
     if (goOn) clients.start();
     return `${count(writes)} acknowledged writes: Consul and all gateways have the last of each key. ${count(failed)} of ${count(writes + reads + failed)} requests failed.`;
   }
