@@ -242,7 +242,10 @@ describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACL
     expect(await swap(['-undo', '-force'])).toMatchObject({ code: 0 });
     expect([placeholdersIn(web.dataDir), existsSync(join(web.dataDir, 'placeholder'))]).toEqual([[], false]);
     await web.start(agentCommand);
-    await eventually(async () => (await passing()) === 'web-1');
+    // The agent registers its service, and Consul's leader the node's own check, in either order.
+    await eventually(
+      async () => (await checks())['serfHealth'] === 'passing' && (await passing()) === 'web-1',
+    );
     expect(await checks()).toEqual({ serfHealth: 'passing', 'service:web': 'passing' });
   });
 
