@@ -1,21 +1,33 @@
 /** Keys that were taken from the queue to be copied together. */
 export interface TakenKeys {
   readonly keys: readonly string[];
-  /** Size of their values. */
-  readonly bytes: number;
+  /** The CreateIndex of those that are to be created at Consul, even if it still has an earlier key of that name. */
+  readonly born: ReadonlyMap<string, number>;
   /** To be called when they are copied, or need not be. */
   done(): void;
   /** Puts the keys back at the front of the queue, with their original age. */
   failed(): void;
 }
 
+interface Waiting {
+  readonly sinceMs: number;
+  readonly born: number | undefined;
+}
+
+export interface BatchBounds {
+  readonly keys: number;
+  /** Size of the values. */
+  readonly bytes: number;
+  /** How many different CreateIndexes the new keys may have. */
+  readonly creations: number;
+}
+
 /** Keys that may have to be replicated to Consul, the oldest first. */
 export class KeyQueue {
   readonly #monoMs: () => number;
   readonly #keysMax: number;
-  /** By key: since when. */
-  #queued = new Map<string, number>();
-  #taken: ReadonlyMap<string, number> = new Map();
+  #queued = new Map<string, Waiting>();
+  #taken: ReadonlyMap<string, Waiting> = new Map();
 
   constructor(monoMs: () => number, keysMax: number) {
     this.#monoMs = monoMs;
@@ -42,28 +54,32 @@ export class KeyQueue {
 
   /** Since when the oldest waits, in monotonic milliseconds. Infinity: none does. */
   get oldestMs(): number {
-    const queued = this.#queued.values().next().value ?? Infinity;
-    return Math.min(queued, this.#taken.values().next().value ?? Infinity);
+    const queued = this.#queued.values().next().value?.sinceMs ?? Infinity;
+    return Math.min(queued, this.#taken.values().next().value?.sinceMs ?? Infinity);
   }
 
-  /** False: the queue is full. */
-  add(key: string): boolean {
+  /** `born`: the CreateIndex of a new key, which goes to the end even if its deletion still waits. False: the queue is full. */
+  add(key: string, born?: number): boolean {
+    if (born !== undefined) this.#queued.delete(key);
     if (this.#queued.has(key)) return true;
     if (this.#queued.size >= this.#keysMax) return false;
-    this.#queued.set(key, this.#monoMs());
+    this.#queued.set(key, { sinceMs: this.#monoMs(), born });
     return true;
   }
 
   /** Takes the oldest keys within the bounds, but at least one. */
-  take(countMax: number, bytesMax: number, sizeOf: (key: string) => number): TakenKeys {
-    const taken = new Map<string, number>();
+  take(max: BatchBounds, sizeOf: (key: string) => number): TakenKeys {
+    const taken = new Map<string, Waiting>();
+    const born = new Map<string, number>();
+    const creations = new Set<number>();
     let bytes = 0;
-    for (const [key, sinceMs] of this.#queued) {
-      const size = sizeOf(key);
-      if (taken.size > 0 && bytes + size > bytesMax) break;
-      taken.set(key, sinceMs);
-      bytes += size;
-      if (taken.size >= countMax) break;
+    for (const [key, waiting] of this.#queued) {
+      bytes += sizeOf(key);
+      if (waiting.born !== undefined) creations.add(waiting.born);
+      if (taken.size > 0 && (bytes > max.bytes || creations.size > max.creations)) break;
+      taken.set(key, waiting);
+      if (waiting.born !== undefined) born.set(key, waiting.born);
+      if (taken.size >= max.keys) break;
     }
     for (const key of taken.keys()) this.#queued.delete(key);
     this.#taken = taken;
@@ -72,12 +88,12 @@ export class KeyQueue {
     };
     return {
       keys: [...taken.keys()],
-      bytes,
+      born,
       done,
       failed: () => {
         done();
-        const later = [...this.#queued].filter(([key]) => !taken.has(key));
-        this.#queued = new Map([...taken, ...later]);
+        const again = new Map([...taken].filter(([key]) => this.#queued.get(key)?.born === undefined));
+        this.#queued = new Map([...again, ...[...this.#queued].filter(([key]) => !again.has(key))]);
       },
     };
   }

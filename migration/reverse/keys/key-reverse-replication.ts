@@ -198,7 +198,7 @@ export function openKeyReverseReplication(
       if (key === undefined) continue;
       const rule = phases.ofKey(key);
       const one = rule === undefined ? undefined : running.get(rule.prefix);
-      if (one !== undefined && isOwn(key, one.rule.prefix)) one.touched(key);
+      if (one !== undefined && isOwn(key, one.rule.prefix)) one.committed(key);
     }
   };
 
@@ -208,19 +208,19 @@ export function openKeyReverseReplication(
     return Promise.resolve(one);
   };
 
-  const hurried = (prefix: string): RuleReverseReplication | undefined => {
+  const hurried = (prefix: string, isPaused: boolean): RuleReverseReplication | undefined => {
     const one = running.get(prefix);
-    one?.hurry();
+    one?.hurry(isPaused);
     return one;
   };
 
   const drained = (prefix: string, waitMs: number): Promise<boolean> =>
-    until(gateway.clock, () => hurried(prefix)?.drained === true, waitMs);
+    until(gateway.clock, () => hurried(prefix, true)?.drained === true, waitMs);
 
   const caughtUp = (prefix: string, waitMs: number): Promise<boolean> => {
     let sweptMs: number | undefined;
     const isCaughtUp = (): boolean => {
-      const one = hurried(prefix);
+      const one = hurried(prefix, false);
       // Until a sweep has ended, it still queues keys that were written long ago.
       sweptMs = one === undefined || one.lagMs === Infinity ? undefined : (sweptMs ?? gateway.clock.monoMs());
       return sweptMs !== undefined && one?.hasCopiedUpTo(sweptMs) === true;

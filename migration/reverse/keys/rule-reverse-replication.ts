@@ -18,7 +18,8 @@ import {
   keepWritten,
   type Change,
 } from './reverse-store.ts';
-import { KeyQueue } from './key-queue.ts';
+import { CreationOrder } from './creation-order.ts';
+import { KeyQueue, type TakenKeys } from './key-queue.ts';
 import { contentOf, KeyDecisions } from './key-decisions.ts';
 import { batchOf, resolveInDoubt } from './resolve-in-doubt.ts';
 import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
@@ -42,6 +43,8 @@ import { firstProblem, unknownCause, type Cause } from '../../ports/problem.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
+/** New keys take a transaction each, and locks wait for the end of a batch. */
+const creationsPerBatch = 16;
 /** A batch costs two flushes and a transaction, however few keys it has. So batches that are not full begin this far apart. */
 const gatherMs = 200;
 /** The locks of a rollback are handed over in its write pause, by parallel transactions. */
@@ -85,6 +88,7 @@ export class RuleReverseReplication {
   readonly #continuity: SourceContinuity;
   readonly #decisions: KeyDecisions;
   readonly #queue: KeyQueue;
+  readonly #order: CreationOrder;
   readonly #mark: ReplicatedMark;
   readonly locks: SourceLocks;
   readonly #abort = new AbortController();
@@ -117,9 +121,11 @@ export class RuleReverseReplication {
   readonly #task: Task;
   #failures = 0;
   #nextBatch = 1;
+  #warnAgainMs = -Infinity;
   /** Until when changed keys wait for others to share their batch. */
   #gatherUntilMs = -Infinity;
   #hurryUntilMs = -Infinity;
+  #pausedUntilMs = -Infinity;
   #forStep: Consul | undefined;
 
   constructor(options: RuleReverseOptions) {
@@ -145,6 +151,7 @@ export class RuleReverseReplication {
       isByLock: (key, there) => this.locks.explains(key, there),
     });
     this.#queue = new KeyQueue(options.gateway.clock.monoMs, options.keysMax);
+    this.#order = new CreationOrder(options.gateway.view, options.keysMax);
     this.locks = new SourceLocks({ ...options, wake: () => this.#wake() });
   }
 
@@ -169,9 +176,10 @@ export class RuleReverseReplication {
   }
 
   /** For the next moment no key waits for others, because a step waits for the queue. */
-  hurry(): void {
+  hurry(isPaused: boolean): void {
     const wasGathering = this.#gatherMs > 0;
     this.#hurryUntilMs = this.#options.gateway.clock.monoMs() + gatherMs;
+    if (isPaused) this.#pausedUntilMs = this.#hurryUntilMs;
     if (wasGathering) this.#wake();
   }
 
@@ -183,9 +191,16 @@ export class RuleReverseReplication {
     return isUrgent ? 0 : Math.max(0, this.#gatherUntilMs - nowMs);
   }
 
-  /** To be called when a key of the rule may differ from Consul. */
-  touched(key: string): void {
-    if (this.#queue.add(key)) {
+  /** To be called with each key of the rule that a commit has written. */
+  committed(key: string): void {
+    const born = this.#order.bornByLastWrite(key);
+    if (born !== undefined && !this.#swept) this.#order.noteEarly(key);
+    this.#touched(key, born);
+  }
+
+  /** The key may differ from Consul. `born`: see `KeyQueue.add`. */
+  #touched(key: string, born?: number): void {
+    if (this.#queue.add(key, born)) {
       // A client of Consul could take a lock that the keeper does not hold yet.
       if (this.#gatherMs > 0 && this.#options.gateway.view.get(Kind.kv, key)?.ix)
         this.#gatherUntilMs = -Infinity;
@@ -272,6 +287,7 @@ export class RuleReverseReplication {
     await this.#continuity.assertUnbroken();
     const [{ baseline }, restores] = [this.#continuity, this.#restores];
     this.#overflowed = false;
+    const missing: string[] = [];
     const result = await sweepKeys({
       ...this.#options,
       decisions: this.#decisions,
@@ -279,8 +295,10 @@ export class RuleReverseReplication {
       signal,
       isInherited: (index) => this.#continuity.isInherited(index),
       isQueued: (key) => this.#queue.has(key),
-      onDiffering: (key) => this.touched(key),
+      onDiffering: (key, isMissing) => (isMissing ? void missing.push(key) : this.#touched(key)),
       locks: this.locks,
+    }).finally(() => {
+      for (const { key, born } of this.#order.afterSweep(missing)) this.#touched(key, born);
     });
     if (restores !== this.#restores) throw new Trouble('Consul was restored during the comparison');
     this.#uncopied = result.uncopied;
@@ -304,7 +322,7 @@ export class RuleReverseReplication {
     const { consul, store } = this.#options;
     const { index } = await consul.readText(key);
     await store.write(keepWritten(key, index), dropContested(key));
-    this.touched(key);
+    this.#touched(key);
   }
 
   /** An operator decides that a contested key gets Consul's value, or is deleted as there. A locked key is refused. */
@@ -333,7 +351,7 @@ export class RuleReverseReplication {
         `${shown} was not written: ${outcome.kind === 'refused' ? outcome.message : 'it has just changed, or has another owner'}`,
       );
     await store.write(keepWritten(key, entry?.modifyIndex ?? 0), dropContested(key));
-    this.touched(key);
+    this.#touched(key);
   }
 
   /** Resolves to how long to wait before the next round. */
@@ -473,7 +491,7 @@ export class RuleReverseReplication {
     await this.#continuity.assertUnbroken();
     const progress = { key: gatewayKey.progress(gateway.nodeName, prefix), index: store.progress(prefix) };
     await store.write(...(await resolveInDoubt(consul, prefix, progress, batch)), dropBatch(prefix));
-    for (const key of batch.keys) this.touched(key);
+    for (const key of batch.keys) this.#touched(key);
   }
 
   #idle(): Promise<void> {
@@ -496,19 +514,25 @@ export class RuleReverseReplication {
 
   async #copySome(termCheck: IndexCheck): Promise<void> {
     const { view, clock } = this.#options.gateway;
+    const startMs = clock.monoMs();
+    const isOrdered = this.#order.isAffordable(startMs < this.#pausedUntilMs);
     const taken = this.#queue.take(
-      keysPerBatch,
-      txnValueBytesMax,
+      { keys: keysPerBatch, bytes: txnValueBytesMax, creations: isOrdered ? creationsPerBatch : Infinity },
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
     );
+    const hasLeftKeys = this.#queue.queued > 0;
     // Keys that did not fit into this batch go next, at once.
-    this.#gatherUntilMs = this.#queue.queued > 0 ? -Infinity : clock.monoMs() + gatherMs;
+    this.#gatherUntilMs = hasLeftKeys ? -Infinity : startMs + gatherMs;
     try {
-      const writes = await this.#writesOf(taken.keys);
-      const isDone = await this.#writeAll(
-        termCheck,
-        writes.map((write) => this.locks.keeping(write)),
-      );
+      const writes = (await this.#writesOf(taken)).map((write) => {
+        const born = taken.born.get(write.key);
+        // A deletion at Consul would release the keeper's lock.
+        const isCreated = born !== undefined && (write.index === 0 || !this.locks.keeps(write.key));
+        return this.locks.keeping(isCreated && isOrdered ? { ...write, born } : write);
+      });
+      const isDone = await this.#writeAll(termCheck, writes);
+      this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys);
+      if (!isOrdered && taken.born.size > 1) this.#warnOfLostOrder();
       if (isDone) taken.done();
       else taken.failed();
     } catch (error) {
@@ -517,8 +541,18 @@ export class RuleReverseReplication {
     }
   }
 
+  #warnOfLostOrder(): void {
+    const { gateway, rule } = this.#options;
+    if (gateway.clock.monoMs() < this.#warnAgainMs) return;
+    this.#warnAgainMs = gateway.clock.monoMs() + 60_000;
+    gateway.log.warn(
+      { prefix: rule.prefix },
+      'keys are created faster than Consul takes them one by one: at Consul, some new keys share their CreateIndex',
+    );
+  }
+
   /** What is to be written of these keys. A key that was not written since the authority moved is read at Consul first. */
-  async #writesOf(keys: readonly string[]): Promise<readonly Write[]> {
+  async #writesOf({ keys, born }: TakenKeys): Promise<readonly Write[]> {
     const { gateway, store, isOwn } = this.#options;
     const writes: Write[] = [];
     const changes: Change[] = [];
@@ -543,7 +577,8 @@ export class RuleReverseReplication {
       if (action.kind === 'contested') {
         await this.#continuity.assertUnbroken();
         changes.push(this.#decisions.contested(key, action.why, there));
-      } else if (action.kind === 'same') changes.push(keepWritten(key, action.index));
+      } else if (action.kind === 'same' && (action.index === 0 || !born.has(key)))
+        changes.push(keepWritten(key, action.index));
       else if (action.kind !== 'uncopied') {
         const content = contentOf(gateway.view.get(Kind.kv, key));
         writes.push({ key, content, index: action.index });

@@ -17,6 +17,8 @@ export interface Write {
   readonly index: number;
   /** In place of a compare-and-set: operations on the key's lock, the last of which writes the content. */
   readonly ops?: readonly LockOp[];
+  /** The key's CreateIndex here, if the write is to give it a new one at Consul. */
+  readonly born?: number;
 }
 
 /** The key of this gateway that each of its transactions writes. `id` is its new value; without one, the key is only checked. */
@@ -52,14 +54,17 @@ const opsPerTxn = 62;
 /** In base64, and with its names, a transaction must stay below `txn_max_req_len`, 512 KiB. */
 export const txnValueBytesMax = 300 * 1024;
 
-/** Splits writes into transactions. */
+/** Splits writes into transactions. Keys with different `born` get different ones, in the order of `born`. */
 export function transactionsOf(writes: readonly Write[]): readonly (readonly Write[])[] {
   const all: Write[][] = [];
   let [ops, bytes] = [Infinity, 0];
-  for (const write of writes) {
-    const count = 1 + (write.ops?.length ?? 0);
+  let born: number | undefined;
+  for (const write of writes.toSorted((a, b) => (a.born ?? 0) - (b.born ?? 0))) {
+    const count = 1 + (write.ops?.length ?? (isReplacement(write) ? 2 : 0));
     const size = (write.content?.value.length ?? 0) + (count - 1) * write.key.length;
-    if (ops + count > opsPerTxn || bytes + size > txnValueBytesMax) {
+    const isLater = born !== undefined && write.born !== born;
+    ({ born } = write);
+    if (isLater || ops + count > opsPerTxn || bytes + size > txnValueBytesMax) {
       all.push([]);
       [ops, bytes] = [0, 0];
     }
@@ -165,15 +170,22 @@ function textContent(text: string): Content {
   return { value: Buffer.from(text), flags: 0n };
 }
 
+/** Whether Consul still has an earlier key of that name, whose CreateIndex a plain write would keep. */
+function isReplacement({ born, index }: Write): boolean {
+  return born !== undefined && index > 0;
+}
+
 /** The first operation checks the key's index. */
 function opsOf(write: Write): readonly string[] {
   const { key, content, index, ops } = write;
-  if (ops === undefined || content === null) return [opOf(write)];
+  if (content === null || (ops === undefined && !isReplacement(write))) return [opOf(write)];
   const kv = (verb: string, rest: string): string =>
     `{"KV":{"Verb":"${verb}","Key":${renderJsonString(key)}${rest}}}`;
   const value = `,"Value":"${base64(content.value)}","Flags":${content.flags}`;
+  const check = index === 0 ? kv('check-not-exists', '') : kv('check-index', `,"Index":${index}`);
+  if (ops === undefined) return [check, kv('delete', ''), kv('set', value)];
   return [
-    index === 0 ? kv('check-not-exists', '') : kv('check-index', `,"Index":${index}`),
+    check,
     ...ops.map((op, i) => {
       const session = op.verb === 'set' ? '' : `,"Session":${renderJsonString(op.session)}`;
       return kv(op.verb, i === ops.length - 1 ? session + value : session);

@@ -22,7 +22,7 @@ export interface SweepOptions extends Pick<
   /** Whether the key is to be copied in any case. */
   readonly isQueued: (key: string) => boolean;
   /** Called with each key that is to be copied. */
-  readonly onDiffering: (key: string) => void;
+  readonly onDiffering: (key: string, isMissingThere: boolean) => void;
   readonly locks: Pick<SourceLocks, 'saw' | 'keeps'>;
   readonly signal: AbortSignal;
 }
@@ -75,13 +75,13 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       }
       if (action.kind === 'delete' && locks.keeps(key)) continue;
       differing += 1;
-      if (action.kind !== 'contested') onDiffering(key);
+      if (action.kind !== 'contested') onDiffering(key, there === undefined);
       else {
         const change = await decisions.recheck(key, isOvertaken).catch((error: unknown) => {
           if (error instanceof Unnameable) return { key, why: 'unnameable' } as const;
           throw error;
         });
-        if (change === undefined) onDiffering(key);
+        if (change === undefined) onDiffering(key, there === undefined);
         else if ('why' in change) uncopied.push(change);
         else {
           bypassed += 1;

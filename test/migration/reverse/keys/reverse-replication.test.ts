@@ -824,12 +824,68 @@ describeRealConsul('after a cutover', () => {
     expect(await there('small')).toBe('x');
   });
 
-  test('many keys are written in few transactions', async () => {
+  describe('new keys', () => {
+    const caughtUp = (): Promise<boolean> => part.caughtUp(prefix, 60_000);
+    /** The keys of the folder `q/` at Consul, by CreateIndex. Those that share one are joined by `=`. */
+    async function order(): Promise<readonly string[]> {
+      const answer = await fetch(`${consul.url}/v1/kv/${prefix}q/?recurse`);
+      const entries = (await answer.json()) as { Key: string; CreateIndex: number }[];
+      const names = new Map<number, string>();
+      for (const { Key, CreateIndex } of entries.toSorted((a, b) => a.CreateIndex - b.CreateIndex))
+        names.set(CreateIndex, [names.get(CreateIndex), Key.split('/').at(-1)].filter(Boolean).join('='));
+      return [...names.values()];
+    }
+    async function create(...names: string[]): Promise<void> {
+      for (const name of names) await put(`q/${name}`, 'job');
+    }
+
+    test('keep their order by CreateIndex, also when they are written again', async () => {
+      part.start();
+      await caughtUp();
+      const names = Array.from({ length: 100 }, (_, i) => String(100 - i));
+      await create(...names, '100');
+      await caughtUp();
+      await put('q/99', 'changed');
+      await caughtUp();
+      expect(await order()).toEqual(names);
+    });
+
+    test.each(['before', 'after'])(
+      'go to the end if they are deleted and created again, where Consul had them %s the cutover',
+      async (when) => {
+        part.start();
+        await create('a', 'b');
+        await caughtUp();
+        const [key, value] = when === 'before' ? ['old', 'before'] : ['q/a', 'job'];
+        await remove(key);
+        await create('c');
+        await put(key, value);
+        await caughtUp();
+        const answer = await fetch(`${consul.url}/v1/kv/${prefix}?recurse`);
+        const entries = (await answer.json()) as { Key: string; CreateIndex: number }[];
+        const lastTwo = entries.toSorted((a, b) => a.CreateIndex - b.CreateIndex).slice(-2);
+        expect([lastTwo.map(({ Key }) => Key), bypassed]).toEqual([[`${prefix}q/c`, prefix + key], []]);
+      },
+    );
+
+    test('that a stopped gateway had not replicated come before those that are created after its start', async () => {
+      await create('z', 'y');
+      part.start();
+      await create('b', 'a');
+      await caughtUp();
+      expect(await order()).toEqual(['z', 'y', 'b', 'a']);
+    });
+  });
+
+  test('many changes of existing keys are written in few transactions', async () => {
     part.start();
-    expect(await part.drained(prefix, 10_000)).toBe(true);
-    for (let i = 0; i < 500; i++) await put(`many/${i}`, String(i));
-    expect(await part.drained(prefix, 20_000)).toBe(true);
-    const names = (await (await fetch(`${consul.url}/v1/kv/${prefix}many/?keys`)).json()) as string[];
-    expect(names).toHaveLength(500);
+    for (const value of ['first', 'second']) {
+      for (let i = 0; i < 300; i++) await put(`many/${i}`, value);
+      expect(await part.caughtUp(prefix, 60_000)).toBe(true);
+    }
+    const answer = await fetch(`${consul.url}/v1/kv/${prefix}many/?recurse`);
+    const entries = (await answer.json()) as { Value: string; ModifyIndex: number }[];
+    expect(entries.map(({ Value }) => atob(Value))).toEqual(Array.from({ length: 300 }, () => 'second'));
+    expect(new Set(entries.map(({ ModifyIndex }) => ModifyIndex)).size).toBeLessThan(100);
   });
 });
