@@ -15,6 +15,11 @@ import { inTime } from '../../src/kernel/clock.ts';
 const waitMs = 1000;
 const noSession = '00000000-0000-0000-0000-000000000000';
 
+/** `unknown`: the lock is neither granted nor refused, since `false` would tell the client that it is taken. */
+export type LockCheck =
+  | { readonly kind: 'free' | 'delayed' }
+  | { readonly kind: 'unknown'; readonly text: string };
+
 /**
  * Decides whether a lock may be granted in the minute after a cutover, which is the longest lock-delay. It may not while
  *
@@ -23,13 +28,15 @@ const noSession = '00000000-0000-0000-0000-000000000000';
  *   session`, and changes nothing;
  * - the keeper has not taken the lock at Consul yet, where a contender could then get it too.
  *
- * The minute counts from when the step arrives here, or from the start of this process.
+ * Once both are ruled out for a key, neither returns. The minute counts from when the step arrives here, or from the start of this process.
  */
 export class LocksAfterCutover {
   readonly #context: PartContext;
   /** By prefix: the term of the cutover, and the end of its minute on the monotonic clock. */
   readonly #minutes = new Map<string, { readonly term: number; readonly endMs: number }>();
   #lastEndMs = 0;
+  /** The keys that `check` has found free in these minutes. */
+  readonly #cleared = new Set<string>();
   #stop: (() => void) | undefined;
 
   constructor(context: PartContext) {
@@ -45,27 +52,37 @@ export class LocksAfterCutover {
     this.#stop?.();
   }
 
-  /** Whether `isDelayed` must be asked before a lock is granted. */
+  /** Whether `check` must be called before a lock is granted. */
   isInDoubt({ key, session }: WantedLock): boolean {
     const { gateway, phases } = this.#context;
     const nowMs = gateway.clock.monoMs();
-    const rule = nowMs < this.#lastEndMs ? phases.ofKey(key) : undefined;
+    if (nowMs >= this.#lastEndMs && this.#cleared.size > 0) this.#cleared.clear();
+    const rule = nowMs < this.#lastEndMs && !this.#cleared.has(key) ? phases.ofKey(key) : undefined;
     if (rule === undefined || nowMs >= (this.#minutes.get(rule.prefix)?.endMs ?? 0)) return false;
     return getKv(gateway.view, key)?.ix !== session.toLowerCase();
   }
 
-  async isDelayed({ key }: WantedLock): Promise<boolean> {
+  async check({ key }: WantedLock): Promise<LockCheck> {
     const { gateway, phases, consul } = this.#context;
+    const endMs = this.#lastEndMs;
     const [atConsul, isKept] = await Promise.all([
       consul === undefined ? 'free' : inTime(gateway.clock, waitMs, this.#askConsul(consul.forClient, key)),
       this.#untilKept(key),
     ]);
     // After `final` Consul may be turned off at any time.
     const isSilent = atConsul === undefined && phases.ofKey(key)?.phase !== 'final';
-    if (atConsul !== 'delayed' && !isSilent && isKept) return false;
-    const why = isSilent ? 'Consul does not respond' : isKept ? 'a lock-delay runs' : 'it awaits the keeper';
+    if (atConsul !== 'delayed' && !isSilent && isKept) {
+      if (endMs === this.#lastEndMs) this.#cleared.add(key);
+      return { kind: 'free' };
+    }
+    const doubt = isSilent
+      ? 'Consul does not say whether a lock-delay from before the cutover still runs'
+      : 'a client of Consul could still take it too';
+    const why = atConsul === 'delayed' ? 'a lock-delay runs' : doubt;
     gateway.log.info({ key, why }, 'a lock is not granted yet after the cutover');
-    return true;
+    if (atConsul === 'delayed') return { kind: 'delayed' };
+    const text = `the lock ${JSON.stringify(key)} cannot be granted yet: ${why}. Nothing was written: try again`;
+    return { kind: 'unknown', text };
   }
 
   /** Undefined: Consul does not tell. */
@@ -97,6 +114,7 @@ export class LocksAfterCutover {
       if (of !== 'kv' || authorityOf(phase) !== 'here' || !isRecent(rule)) continue;
       if (this.#minutes.get(prefix)?.term === term) continue;
       this.#lastEndMs = gateway.clock.monoMs() + lockDelayMsMax;
+      this.#cleared.clear();
       this.#minutes.set(prefix, { term, endMs: this.#lastEndMs });
     }
   }

@@ -460,11 +460,13 @@ export class KeyRouter {
     if (missing.length + inDoubt.length === 0) return own;
     const write = async (): Promise<Reply> => {
       await Promise.allSettled(missing.map(async ({ session }) => sessions?.adopt(session)));
-      const isDelayed = await Promise.all(inDoubt.map((lock) => this.#afterCutover.isDelayed(lock)));
+      const checks = await Promise.all(inDoubt.map((lock) => this.#afterCutover.check(lock)));
       const refusal = delayRefusal(
         own.command,
-        inDoubt.filter((_, i) => isDelayed[i]),
+        inDoubt.filter((_, i) => checks[i]?.kind === 'delayed'),
       );
+      const unknown = checks.find((check) => check.kind === 'unknown');
+      if (refusal === undefined && unknown !== undefined) return failure(500, unknown.text);
       return own.reply(refusal ?? (await gateway.propose(own.command)));
     };
     return { kind: 'deferred', reply: write() };

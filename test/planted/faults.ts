@@ -172,6 +172,12 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: [heldLocks, 'before the keeper'],
   },
   {
+    name: 'held locks: a free lock is refused while Consul does not respond',
+    file: afterCutover,
+    change: ["return { kind: 'unknown', text };", "return { kind: 'delayed' };"],
+    caughtBy: [heldLocks, 'never `false`'],
+  },
+  {
     name: 'held locks: a lock-delay ends with the cutover',
     file: afterCutover,
     change: ["return 'delayed';", "return 'free';"],

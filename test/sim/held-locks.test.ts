@@ -296,7 +296,7 @@ test('a contender at Consul that wins a lock before the keeper has it is never a
       '',
       true,
     ]);
-    expect(await lock.acquire(owner, second)).toBe('false');
+    expect(await lock.acquire(owner, second)).toContain('a client of Consul could still take it too');
     await scene.pass(10_000);
     expect([lock.isKept(), await lock.acquire(owner, second)]).toEqual([true, 'true']);
   }));
@@ -317,6 +317,26 @@ test('a lock-delay that runs at Consul goes on after the cutover, also for a del
     expect(await lock.acquire(other, id)).toBe('false');
     await pass(10_000);
     expect(await lock.acquire(other, id)).toBe('true');
+  }));
+
+test('while Consul does not respond after a cutover, a free lock is granted or gets an error, and never `false`', () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver, pass } = scene;
+    const lock = lockOf(scene);
+    const [id, unasked] = [await lock.session(other), `${prefix}unasked`];
+    await cutOver();
+    expect([await lock.acquire(other, id), await lock.release(other, id)]).toEqual(['true', 'true']);
+    for (const gateway of fleet.gateways) fleet.migration.links.cut(gateway, 10_000);
+    const txn = JSON.stringify([{ KV: { Verb: 'lock', Key: unasked, Session: id } }]);
+    const error = expect.stringContaining('Consul does not say whether a lock-delay');
+    expect([
+      await lock.acquire(other, id),
+      await lock.acquire(other, id, unasked),
+      await lock.through(other, 'PUT', '/v1/txn', txn),
+      entryAt(other, unasked),
+    ]).toEqual(['true', error, error, undefined]);
+    await pass(15_000);
+    expect(await lock.acquire(other, id, unasked)).toBe('true');
   }));
 
 test('a server whose clock is an hour ahead honours a lock-delay that runs at Consul', () =>

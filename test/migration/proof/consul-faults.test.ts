@@ -1,7 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
-import { lockDelayMsMax } from '../../../src/state/kv/lock-delays.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { describeNeeding } from '../../support/tools.ts';
 import { Testbed } from './testbed.ts';
@@ -45,8 +44,6 @@ describeNeeding(['go'], 'clients that share keys and locks', () =>
       await testbed.walk('shadow', 'local-reads');
       await testbed.swap();
       await testbed.walk('cutover');
-      // For a minute after a cutover, a free lock is refused while Consul does not respond. Porcupine's model has no lock-delays.
-      await sleep(lockDelayMsMax);
       const file = join(testbed.fleet.place, 'consul.snap');
       for (const verb of ['save', 'restore']) {
         const leader = await testbed.cluster.leader();
