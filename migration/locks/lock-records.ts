@@ -19,6 +19,12 @@ export interface LockRecord {
   readonly isLastWrite: boolean;
   /** The keeper is to hold it. */
   readonly isKept: boolean;
+  /** The keeper is to take it with the write of its value, which the present batch of keys makes. */
+  readonly isInBatch: boolean;
+  /** It was held when reverse replication began. A contender may wait for it at Consul, so its key stays there. */
+  readonly isLasting: boolean;
+  /** Its key was deleted here so long ago that it is to be deleted at Consul. */
+  readonly isExpired: boolean;
   /** Its `LockIndex` may differ at Consul. */
   readonly isMiscounted: boolean;
   /** The rollback frees it, because Consul does not accept its holder. */
@@ -31,6 +37,9 @@ const plainKey: LockRecord = {
   progress: { state: 'settled' },
   isLastWrite: false,
   isKept: false,
+  isInBatch: false,
+  isLasting: false,
+  isExpired: false,
   isMiscounted: false,
   isLost: false,
   leftBehind: [],
@@ -58,6 +67,10 @@ export class LockRecords {
 
   keysWhere(holds: (record: LockRecord) => boolean): readonly string[] {
     return [...this.#all].flatMap(([key, record]) => (holds(record) ? key : []));
+  }
+
+  forget(key: string): void {
+    this.change(key, plainKey);
   }
 
   change(key: string, fields: Partial<LockRecord>): void {

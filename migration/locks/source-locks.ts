@@ -7,6 +7,7 @@ import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isLockDelay } from '../consul/write/consul-txn.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
 import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
+import { DeletedLocks } from './deleted-locks.ts';
 import { Keeper } from './keeper.ts';
 import { dueMsOf, LockRecords, type Progress } from './lock-records.ts';
 import { isAtSource, lockedBytesMax, locksBelow } from './held-locks.ts';
@@ -61,11 +62,15 @@ const empty: Content = { value: new Uint8Array(), flags: 0n };
  *     a failover      deleted, B  keeper    a kept key is not deleted at Consul
  *     rollback        B           B         with the gateways' LockIndex
  *
+ * A key that is first locked after the cutover gets the keeper with the write that replicates it. If a client deletes such a key,
+ * it stays at Consul for two minutes, since there may be no end of such keys.
+ *
  * Nothing of this is stored. After a restart the kept locks are those that are held here, and those that a sweep finds at Consul.
  */
 export class SourceLocks {
   readonly #options: SourceLocksOptions;
   readonly #keeper: Keeper;
+  readonly #deleted: DeletedLocks;
   #goal: Goal = 'keep';
   /** The operator accepts that this rollback loses locks. */
   #mayLose = false;
@@ -79,8 +84,9 @@ export class SourceLocks {
   constructor(options: SourceLocksOptions) {
     this.#options = options;
     this.#keeper = new Keeper(options.consul);
+    this.#deleted = new DeletedLocks(options.gateway.clock.monoMs);
     for (const { key, session } of this.#heldHere()) {
-      this.#locks.change(key, { isKept: true, progress: { state: 'due' } });
+      this.#locks.change(key, { isKept: true, isLasting: true, progress: { state: 'due' } });
       this.#note(key, this.#here(key) ?? null, session);
     }
   }
@@ -117,7 +123,7 @@ export class SourceLocks {
 
   /** When `take` has keys next, in monotonic milliseconds. */
   get nextMs(): number {
-    let nextMs = Infinity;
+    let nextMs = this.isRollingBack ? Infinity : this.#deleted.nextMs;
     for (const lock of this.#locks.unsettled.values()) nextMs = Math.min(nextMs, dueMsOf(lock));
     return nextMs;
   }
@@ -132,11 +138,17 @@ export class SourceLocks {
   /** To be called with each key that was read at Consul. */
   saw(key: string, there: KvEntry | undefined): void {
     const { session, lockIndex } = there ?? free;
-    if (session !== '') this.#locks.change(key, { isKept: true });
-    const { isKept, progress } = this.#locks.get(key);
+    const here = this.#here(key);
+    if (session !== '' || (there !== undefined && here?.session)) this.#locks.change(key, { isKept: true });
+    if (here === undefined) this.#noteDeleted(key);
+    const { isKept, isInBatch, progress } = this.#locks.get(key);
     if (!isKept) {
-      if (lockIndex !== (this.#here(key) ?? free).lockIndex) this.#locks.change(key, { isMiscounted: true });
-    } else if (session !== this.#keeper.id && progress.state === 'settled') {
+      if (lockIndex !== (here ?? free).lockIndex) this.#locks.change(key, { isMiscounted: true });
+    } else if (
+      session !== this.#keeper.id &&
+      progress.state === 'settled' &&
+      !(isInBatch && session === '')
+    ) {
       this.#lookAgain(key);
       this.#options.wake();
     }
@@ -144,12 +156,25 @@ export class SourceLocks {
 
   /** To be called with each key that is about to be replicated. A plain write resets its `LockIndex` at Consul. */
   changed(key: string, here: LockState | undefined): void {
+    const { session, lockIndex } = here ?? free;
     // If Consul has refused the write that was to take the lock, this one must not count in its place.
-    this.#locks.change(key, { isMiscounted: (here?.lockIndex ?? 0) > 0, isLastWrite: false });
+    this.#locks.change(key, { isMiscounted: lockIndex > 0, isLastWrite: false });
+    if (here === undefined) this.#noteDeleted(key);
+    else {
+      this.#deleted.remove(key);
+      this.#locks.change(key, { isExpired: false });
+    }
+    const isLock = session !== '' || lockIndex > 0;
+    if (isLock && !this.keeps(key)) this.#locks.change(key, { isKept: true, isInBatch: true });
     if (this.#goal === 'restore') this.#lookAgain(key);
   }
 
-  /** Adapts the write of a value so that it does not reset the `LockIndex` that the keeper has counted up. */
+  /** To be called with the keys of a finished batch. It may have written a new lock without the keeper, or not at all. */
+  copied(keys: readonly string[]): void {
+    for (const key of keys) if (this.#locks.get(key).isInBatch) this.#lookAgain(key);
+  }
+
+  /** Adapts the write of a value so that it leaves a kept lock with the keeper, and does not reset its `LockIndex`. */
   keeping(write: Write): Write {
     const { key, content } = write;
     const keeper = this.#keeper.id;
@@ -169,6 +194,10 @@ export class SourceLocks {
     const { gateway } = this.#options;
     const nowMs = gateway.clock.monoMs();
     if (this.nextMs > nowMs) return [];
+    for (const key of this.isRollingBack ? [] : this.#deleted.takeExpired()) {
+      this.#locks.change(key, { isExpired: true });
+      this.#lookAgain(key);
+    }
     if (this.#applied === 'unasked') this.#askApplied();
     if ((await this.#keeper.find()) === undefined && this.isRollingBack)
       gateway.log.warn({ why: noKeeper }, 'LockIndex cannot be restored at Consul');
@@ -187,8 +216,10 @@ export class SourceLocks {
     const here = this.#here(key);
     const index = there?.modifyIndex ?? 0;
     const isContested = this.#options.store.isContested(key);
-    if (this.#goal === 'restore' && here === undefined && (there === null || !isContested)) {
-      if (there === null) return this.#settle(key);
+    const { isLasting, isExpired } = this.#locks.get(key);
+    const mayGo = this.#goal === 'restore' || isExpired || (there === null && !isLasting);
+    if (mayGo && here === undefined && (there === null || !isContested)) {
+      if (there === null) return this.#settleDeleted(key);
       this.#locks.change(key, { isLastWrite: true });
       this.#note(key, null, '');
       return { key, content: null, index };
@@ -217,7 +248,9 @@ export class SourceLocks {
       const { isKept, isLastWrite, progress } = this.#locks.get(key);
       if (isWithKeeper && this.explains(key, content)) this.#locks.change(key, { leftBehind: [content] });
       else if (isPreparing && !isKept) this.#locks.change(key, { leftBehind: [] });
-      if (isLastWrite) this.#settle(key);
+      if (isWithKeeper) this.#locks.change(key, { isInBatch: false });
+      if (isLastWrite && content === null) this.#settleDeleted(key);
+      else if (isLastWrite) this.#settle(key);
       else if (isWithKeeper && isPreparing && progress.state !== 'settled')
         this.#become(key, { state: 'counting' });
       else if (progress.state === 'counting') this.#lookAgain(key);
@@ -353,7 +386,7 @@ export class SourceLocks {
   }
 
   #become(key: string, progress: Progress): undefined {
-    this.#locks.change(key, { progress, isLastWrite: false });
+    this.#locks.change(key, { progress, isLastWrite: false, isInBatch: false });
   }
 
   #lookAgain(key: string): void {
@@ -365,6 +398,18 @@ export class SourceLocks {
     if (this.#goal === 'prepare' && (this.#here(key) ?? free).session === '')
       this.#locks.change(key, { isMiscounted: false });
     this.#become(key, { state: 'settled' });
+  }
+
+  /** Neither side has the key. If a rollback is aborted, the keeper takes a lasting lock again. */
+  #settleDeleted(key: string): undefined {
+    if (this.#locks.get(key).isLasting) return this.#settle(key);
+    this.#deleted.remove(key);
+    this.#locks.forget(key);
+  }
+
+  #noteDeleted(key: string): void {
+    const { isKept, isLasting } = this.#locks.get(key);
+    if (isKept && !isLasting) this.#deleted.add(key);
   }
 
   #keptKeys(): readonly string[] {

@@ -166,6 +166,18 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: [heldLocks, 'keeps its holder'],
   },
   {
+    name: 'held locks: a lock that is first taken after the cutover has no keeper',
+    file: sourceLocks,
+    change: ['if (isLock && !this.keeps(key))', 'if (false)'],
+    caughtBy: [heldLocks, 'first taken after'],
+  },
+  {
+    name: 'held locks: deleted keys stay at Consul without end',
+    file: sourceLocks,
+    change: ['if (isKept && !isLasting) this.#deleted.add(key);', ''],
+    caughtBy: [heldLocks, 'a later lock'],
+  },
+  {
     name: 'held locks: a lock is granted before the keeper has it',
     file: afterCutover,
     change: ['owner === undefined', 'true'],

@@ -112,6 +112,63 @@ test('a lock keeps its holder and LockIndex through a cutover, failovers and a r
     expect(hasWon()).toBe(false);
   }));
 
+test.each(['a new key', 'a key that Consul has', 'a contested key'])(
+  'no client of Consul gets a lock that is first taken after the cutover, on %s',
+  (kind) =>
+    play(async (scene) => {
+      const { fleet, other, cutOver, pass } = scene;
+      const { source } = fleet.migration;
+      const lock = lockOf(scene);
+      const [ours, late] = [await lock.session(other), lock.sessionAtConsul()];
+      if (kind !== 'a new key') await lock.through(other, 'PUT', `/v1/kv/${key}`, 'nobody');
+      await cutOver();
+      if (kind === 'a contested key') source.put(key, 'bypassed');
+      expect(await lock.acquire(other, ours)).toBe('true');
+      await pass(1000);
+      expect([lock.acquireAtConsul(late), lock.isKept()]).toEqual([false, true]);
+    }),
+);
+
+test('the keeper takes a lock from a client of Consul once a client of the gateways holds it', () =>
+  play(async (scene) => {
+    const { other, cutOver, pass } = scene;
+    const lock = lockOf(scene);
+    await cutOver();
+    expect(lock.acquireAtConsul(lock.sessionAtConsul())).toBe(true);
+    expect(await lock.acquire(other, await lock.session(other))).toBe('true');
+    await pass(1000);
+    expect(lock.isKept()).toBe(true);
+  }));
+
+test('a later lock appears at Consul with its keeper, stays through a failover, and leaves two minutes after its deletion', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, cutOver, pass } = scene;
+    const { source } = fleet.migration;
+    const lock = lockOf(scene);
+    const [id, early, lost] = [await lock.session(other), `${prefix}early`, `${prefix}lost`];
+    await lock.acquire(other, id, early);
+    await cutOver();
+    await lock.acquire(other, id, lost);
+    await pass(1000);
+    await lock.through(other, 'DELETE', `/v1/kv/${lost}`);
+    await pass(1000);
+    owner.crash('killed');
+    fleet.restart(owner);
+    await pass(10_000);
+    const hasWon = lock.contender();
+    for (let term = 0; term < 2; term++) {
+      expect(await lock.acquire(other, id)).toBe('true');
+      await pass(1000);
+      await lock.through(other, 'DELETE', `/v1/kv/${key}`);
+      await pass(70_000);
+    }
+    expect([hasWon(), lock.isKept(), source.get(lost)]).toEqual([false, true, null]);
+    source.onChange = () => {};
+    await lock.through(other, 'DELETE', `/v1/kv/${early}`);
+    await pass(130_000);
+    expect([source.get(key), source.get(early)]).toEqual([null, id]);
+  }));
+
 /** Rolls back, and returns how to restore a backup of the cutover. Its holder has ended since, and the next one is not in it. */
 async function backUpCutover(scene: Scene): Promise<() => void> {
   const { source } = scene.fleet.migration;

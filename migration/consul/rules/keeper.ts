@@ -1,5 +1,5 @@
 /**
- * The name of the *keeper*: the session that holds at Consul the locks that have crossed a cutover, so that nobody can take
+ * The name of the *keeper*: the session that holds at Consul the gateways' locks after a cutover, so that nobody can take
  * them there. It has no TTL, no checks and no lock-delay.
  */
 export const keeperName = 'grapevine keeper';

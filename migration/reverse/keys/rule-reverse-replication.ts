@@ -526,15 +526,17 @@ export class RuleReverseReplication {
     try {
       const writes = (await this.#writesOf(taken)).map((write) => {
         const born = taken.born.get(write.key);
-        // A deletion at Consul would release the keeper's lock.
-        const isCreated = born !== undefined && (write.index === 0 || !this.locks.keeps(write.key));
-        return this.locks.keeping(isCreated && isOrdered ? { ...write, born } : write);
+        const kept = this.locks.keeping(write);
+        // A deletion at Consul would release the keeper's lock, unless the same transaction takes it again.
+        const mayDelete = write.index === 0 || kept.ops !== undefined || !this.locks.keeps(write.key);
+        return born !== undefined && mayDelete && isOrdered ? { ...kept, born } : kept;
       });
       const isDone = await this.#writeAll(termCheck, writes);
       this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys);
       if (!isOrdered && taken.born.size > 1) this.#warnOfLostOrder();
-      if (isDone) taken.done();
-      else taken.failed();
+      if (!isDone) return taken.failed();
+      taken.done();
+      this.locks.copied(taken.keys);
     } catch (error) {
       taken.failed();
       throw error;
@@ -559,11 +561,12 @@ export class RuleReverseReplication {
     const unwritten: string[] = [];
     for (const key of keys) {
       this.#oversized.delete(key);
-      if (!isOwn(key) || store.isContested(key) || this.#unnameable.has(key)) continue;
+      if (!isOwn(key) || this.#unnameable.has(key)) continue;
       const row = gateway.view.get(Kind.kv, key);
-      if (row !== undefined) this.#mark.note(row);
       const content = row?.value ? decodeKv(row.value) : null;
       this.locks.changed(key, content ?? undefined);
+      if (store.isContested(key)) continue;
+      if (row !== undefined) this.#mark.note(row);
       const index = store.written(key);
       // Only a sweep tells which keys the keeper holds.
       if (index === undefined || (content === null && !this.#swept)) unwritten.push(key);

@@ -60,7 +60,7 @@ export function transactionsOf(writes: readonly Write[]): readonly (readonly Wri
   let [ops, bytes] = [Infinity, 0];
   let born: number | undefined;
   for (const write of writes.toSorted((a, b) => (a.born ?? 0) - (b.born ?? 0))) {
-    const count = 1 + (write.ops?.length ?? (isReplacement(write) ? 2 : 0));
+    const count = 1 + (isReplacement(write) ? 1 + (write.ops?.length ?? 1) : (write.ops?.length ?? 0));
     const size = (write.content?.value.length ?? 0) + (count - 1) * write.key.length;
     const isLater = born !== undefined && write.born !== born;
     ({ born } = write);
@@ -186,6 +186,7 @@ function opsOf(write: Write): readonly string[] {
   if (ops === undefined) return [check, kv('delete', ''), kv('set', value)];
   return [
     check,
+    ...(isReplacement(write) ? [kv('delete', '')] : []),
     ...ops.map((op, i) => {
       const session = op.verb === 'set' ? '' : `,"Session":${renderJsonString(op.session)}`;
       return kv(op.verb, i === ops.length - 1 ? session + value : session);

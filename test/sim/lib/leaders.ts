@@ -90,6 +90,8 @@ export class Leaders {
     if (there !== '' && isKept !== isHere)
       return `${isKept ? 'the keeper' : there} holds ${key} at the source, which ${isHere ? 'does not own' : 'owns'} it`;
     const holder = entryAt(gateway, key)?.session ?? '';
+    if (holder !== '' && !isKept && this.#migration.phaseOf(gateway, prefix) === 'cutover')
+      return `${key} is held by ${holder}, and a client of the source could take it too`;
     return source.endedMs.has(holder) ? `${key} is held by ${holder}, which has ended` : undefined;
   }
 

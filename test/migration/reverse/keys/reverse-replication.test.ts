@@ -531,6 +531,26 @@ describeRealConsul('after a cutover', () => {
       );
     };
 
+    test('new locks get the keeper and keep their order by CreateIndex, also one that is deleted and taken again', async () => {
+      const id = await session();
+      part.start();
+      for (const keys of [['q/c', 'q/b'], ['q/e', 'q/a', 'q/d'], ['q/b']]) {
+        expect(await part.drained(prefix, 10_000)).toBe(true);
+        for (const key of keys) {
+          await gateway.propose({ kind: 'kv-delete', key: prefix + key });
+          await lock(key, id, true);
+        }
+      }
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      const answer = await fetch(`${consul.url}/v1/kv/${prefix}q/?recurse`);
+      const entries = (await answer.json()) as { Key: string; CreateIndex: number }[];
+      const keys = entries
+        .toSorted((a, b) => a.CreateIndex - b.CreateIndex)
+        .map(({ Key }) => Key.slice(prefix.length));
+      expect(keys).toEqual(['q/c', 'q/e', 'q/a', 'q/d', 'q/b']);
+      expect(new Set(await Promise.all(keys.map(isKept)))).toEqual(new Set([true]));
+    });
+
     test('a comparison finds no difference in a key that the keeper holds, even if it is deleted here', async () => {
       await lock('leader', await session(), true);
       part.start();
