@@ -6,6 +6,7 @@ import type { DefaultPolicy } from './authorizer.ts';
 import { bootstrapProblem, makeInitialToken, resetFile } from './bootstrap.ts';
 import { CatchUp } from './catch-up.ts';
 import { FleetAccess } from './fleet-access.ts';
+import { changedByRequest, Revocations } from './revocations.ts';
 import { Sealing } from './sealing.ts';
 import { allReadSealed, otherMembers, otherServers } from './servers.ts';
 import { StaleLimit } from './stale-limit.ts';
@@ -67,6 +68,8 @@ export interface Acl {
   readonly port: AclPort;
   /** Answers another server that asks for a key. @throws where it gets none */
   readonly sealingKey: (body: Uint8Array, from: string) => Promise<Uint8Array>;
+  /** As `Revocations.serve`. */
+  readonly revocations: Revocations['serve'];
   start(): void;
   stop(): void;
 }
@@ -152,6 +155,7 @@ export function openAcl(parts: AclParts): Acl {
     sealing?.touch(touched);
   });
   const stopped = new AbortController();
+  const revocations = new Revocations(fleet, stopped.signal);
   const propose = (command: Command): Promise<CommandOutcome> =>
     new Promise((resolve) => parts.propose(command, resolve));
   const sealing = config.server ? new Sealing({ ...parts, view: store, propose }) : undefined;
@@ -202,6 +206,17 @@ export function openAcl(parts: AclParts): Acl {
       await sealing?.fetching;
       return problem;
     },
+    get isCurrent() {
+      return !isOn || revocations.isCurrent;
+    },
+    untilCurrent: () => revocations.untilCurrent(),
+    acknowledged: async (request, reply) => {
+      // A logout is in the log of the server that took it.
+      const writers = port.needsServer ? otherServers(fleet) : [fleet.self('lan')];
+      if (reply.status === 200 && changedByRequest(request) !== undefined)
+        await revocations.tell(writers.map(({ facts }) => facts.id));
+      return reply;
+    },
     policyWarnings: () => (isOn ? own : source).policyWarnings?.() ?? [],
     bootstrapProblem: () => bootstrapProblem(store, fleet),
     writeProblem: () => (isEnabled() ? writeProblem(fleet, isEncrypted) : disabledProblem),
@@ -211,6 +226,8 @@ export function openAcl(parts: AclParts): Acl {
   const run = async (): Promise<void> => {
     await untilComplete(fleet, store, catchUpHere, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
+    // What this gateway was told before its restart is among what it has.
+    revocations.note([]);
     own.becameComplete();
     complete?.();
     // As in Consul, only servers take this setting.
@@ -247,9 +264,13 @@ export function openAcl(parts: AclParts): Acl {
       get defaultToken() {
         return tokens.get('default');
       },
-      resolve: (secret, queueAs) => (isOn ? own : source).resolve(secret, queueAs),
+      resolve: (secret, queueAs) =>
+        isOn
+          ? (revocations.untilAsked()?.then(() => own.resolve(secret)) ?? own.resolve(secret))
+          : source.resolve(secret, queueAs),
     },
     port,
+    revocations: (body, from) => revocations.serve(body, from),
     sealingKey: (body, from) => {
       if (sealing === undefined) throw new Error('this gateway is no server');
       if (!isEncrypted) throw new Error(plaintextProblem);

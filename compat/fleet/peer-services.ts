@@ -41,6 +41,8 @@ export interface PeerServicesOptions {
   readonly hasLogs?: (logs: SeenLogs) => Promise<boolean>;
   /** Answers a gateway that is not in the WAN pool. */
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
+  /** As `Revocations.serve`. */
+  readonly revocations?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
   /** Answers a server that asks for a key to the secrets of access control lists. */
   readonly sealingKey?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
 }
@@ -149,6 +151,11 @@ export class PeerServices {
       case 'incident':
         return (
           (pool === 'lan' ? this.#options.incident?.(body) : undefined) ??
+          Promise.reject(new Error('it is starting'))
+        );
+      case 'revocations':
+        return (
+          (pool === 'lan' ? this.#options.revocations?.(body, from) : undefined) ??
           Promise.reject(new Error('it is starting'))
         );
       case 'zone': {

@@ -47,7 +47,15 @@ export interface FleetParts {
 /** What other gateways ask of this one's process; to be had once its other parts are there. */
 export type Services = Pick<
   ConstructorParameters<typeof PeerServices>[0],
-  'onEvent' | 'renewSession' | 'http' | 'migration' | 'sealingKey' | 'share' | 'restore' | 'incident'
+  | 'onEvent'
+  | 'renewSession'
+  | 'http'
+  | 'migration'
+  | 'sealingKey'
+  | 'share'
+  | 'restore'
+  | 'incident'
+  | 'revocations'
 >;
 
 export interface Fleet extends RunningFleet {
@@ -78,6 +86,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     onEvent: (event) => void served.then((all) => all.onEvent(event)),
     // It waits for the start to end: "not found" would make the client give up its locks.
     renewSession: (id) => late?.renewSession(id) ?? served.then((all) => all.renewSession(id)),
+    revocations: (body, from) => late?.revocations?.(body, from),
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
     incident: (body) => late?.incident?.(body),

@@ -8,8 +8,7 @@
 import { inTime, type Clock } from '../../src/kernel/clock.ts';
 import type { Consul } from '../consul/consul.ts';
 import { anonymousAccessorId } from '../../compat/acl/token-record.ts';
-
-export const aclsTrustedMs = 1000;
+import { aclsTrustedMs } from '../../compat/acl/revocations.ts';
 
 /** Each rises with every change in its table, also with a deletion. */
 export interface AclIndexes {

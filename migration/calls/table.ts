@@ -1,6 +1,6 @@
 import { z } from 'zod';
 import { sourceAcls } from '../../src/state/migration/phases.ts';
-import { aclsTrustedMs } from '../acl/acl-changes.ts';
+import { aclsTrustedMs } from '../../compat/acl/revocations.ts';
 import { checkMsMax, findingsForm } from '../acl/verdict-check.ts';
 import { partSchema } from '../report/evidence/snapshot.ts';
 import { evidenceRequestSchema, restartSchema } from '../report/shadow/evidence-schema.ts';

@@ -27,7 +27,8 @@ import {
   type MigrationKind,
   type PhaseRule,
 } from '../../src/state/migration/phases.ts';
-import { changedByRequest, tellAclChange } from '../acl/tell-acl-change.ts';
+import { changedByRequest } from '../../compat/acl/revocations.ts';
+import { tellAclChange } from '../acl/tell-acl-change.ts';
 import { AclPause } from '../acl/acl-pause.ts';
 import { ForwardedRenewals } from '../locks/forwarded-renewals.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';

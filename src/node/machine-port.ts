@@ -12,7 +12,7 @@ import type { Confirmation } from './requests/confirmation.ts';
 import type { Lane } from '../wire/lane.ts';
 import type { Message } from './message.ts';
 import type { Replica } from './replica/replica.ts';
-import type { CallService } from './requests/rpc-messages.ts';
+import type { CallService, LogPosition } from './requests/rpc-messages.ts';
 
 /** Consul's LAN pool has all gateways of one datacenter, its WAN pool those of all datacenters. */
 export type Pool = 'lan' | 'wan';
@@ -138,6 +138,8 @@ export type ConfirmScope =
   | { readonly kind: 'leader'; readonly id: string }
   /** No data. A majority confirms only that this server still leads the group. For a renewal. */
   | { readonly kind: 'ballot'; readonly id: string }
+  /** A log up to a position. Nobody is asked, but missing entries are fetched from the gateway `from`. */
+  | { readonly kind: 'position'; readonly position: LogPosition; readonly from: string }
   /** Whether one session exists: see `SessionSearch`. */
   | { readonly kind: 'session'; readonly id: string };
 

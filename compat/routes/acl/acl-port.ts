@@ -19,6 +19,12 @@ export interface AclPort {
   readonly isAlone: boolean;
   /** Resolves once all is here that any gateway had logged, or with the reason why that is not known. */
   catchUp(): Promise<string | undefined>;
+  /** This gateway is sure to have every change that a gateway of its region has acknowledged. */
+  readonly isCurrent: boolean;
+  /** Resolves to whether it could make sure of that. */
+  untilCurrent(): Promise<boolean>;
+  /** Resolves to the reply of a write once the change is in force in the whole region. */
+  acknowledged(request: ApiRequest, reply: Reply): Promise<Reply>;
   /** Why nothing may be written now, for the operator: a secret would reach somebody who must not have it. */
   writeProblem(): string | undefined;
   /** About the policies that are in force, also if those are Consul's. */

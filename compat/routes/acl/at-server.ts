@@ -32,9 +32,9 @@ async function handedOn(request: ApiRequest, acl: AclPort): Promise<Reply> {
     return failure(500, `No cluster leader: ${errorText(error)}`);
   }
   // A change counts at once at the gateway that took it. A login does not wait for other regions: a new token is looked for anyway.
-  if (request.method !== 'GET' && reply.status === 200 && request.path !== '/v1/acl/login')
-    await acl.catchUp();
-  return reply;
+  if (request.method === 'GET' || reply.status !== 200 || request.path === '/v1/acl/login') return reply;
+  await acl.catchUp();
+  return acl.acknowledged(request, reply);
 }
 
 function replyOf(result: RouteResult, { view }: RouteContext): Reply | Promise<Reply> {

@@ -62,12 +62,11 @@ export function changing(
     const { acl } = context;
     if (acl === undefined) return aclDisabled;
     if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
-    if (followOfAcls(context.view) === undefined)
-      return { kind: 'deferred', reply: work(request, context, acl) };
-    const reply = writtenAtHome(request, context.view, acl).then(
-      (there) => there ?? work(request, context, acl),
-    );
-    return { kind: 'deferred', reply };
+    const written =
+      followOfAcls(context.view) === undefined
+        ? work(request, context, acl)
+        : writtenAtHome(request, context.view, acl).then((there) => there ?? work(request, context, acl));
+    return { kind: 'deferred', reply: written.then((reply) => acl.acknowledged(request, reply)) };
   };
 }
 
@@ -146,7 +145,7 @@ export function tokenListing(
 }
 
 /** The zone whose owner decides access control lists. */
-const rootZone = { kind: 'key', key: '' } as const;
+export const rootZone = { kind: 'key', key: '' } as const;
 
 /** How one thing is looked up and shown. */
 export interface Shown<T extends AclTable> {

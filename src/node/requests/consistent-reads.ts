@@ -381,4 +381,4 @@ export class ConsistentReads {
   }
 }
 
-const lateText = 'its log did not reach this gateway in time';
+export const lateText = 'its log did not reach this gateway in time';

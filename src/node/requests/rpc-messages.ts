@@ -144,7 +144,8 @@ export type CallService =
   | 'wan-relay'
   | 'restore'
   | 'zone'
-  | 'incident';
+  | 'incident'
+  | 'revocations';
 
 export type RpcMessage =
   | Forward
@@ -229,6 +230,7 @@ export const rpcVariants = {
         'restore',
         'zone',
         'incident',
+        'revocations',
       ),
       body,
     }),

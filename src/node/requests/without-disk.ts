@@ -1,7 +1,7 @@
 import type { Input } from '../machine-port.ts';
 import { sessionsOf } from '../sessions/lock-intents.ts';
 import type { Calls } from './calls.ts';
-import type { RpcMessage } from './rpc-messages.ts';
+import type { CallService, RpcMessage } from './rpc-messages.ts';
 
 // The steps of requests that need not wait for this gateway's disk.
 
@@ -13,16 +13,19 @@ export function mayLeaveEarly(message: RpcMessage): boolean {
   );
 }
 
+/** A renewal needs its session, and the permissions of its token. */
+const ofRenewal: ReadonlySet<CallService | undefined> = new Set(['session', 'revocations']);
+
 /** Whether an input is a step in the renewal of a session. No such step writes anything. */
 export function isPartOfRenewal(input: Input, calls: Calls): boolean {
-  if (input.kind === 'call' || input.kind === 'call-answer') return input.service === 'session';
+  if (input.kind === 'call' || input.kind === 'call-answer') return ofRenewal.has(input.service);
   if (input.kind === 'confirm') return input.scope.kind === 'ballot';
   return (
     input.kind === 'received' &&
     input.messages.every(({ body }) =>
       body.kind === 'call'
-        ? body.service === 'session'
-        : body.kind === 'call-reply' && calls.serviceOf(body.id) === 'session',
+        ? ofRenewal.has(body.service)
+        : body.kind === 'call-reply' && ofRenewal.has(calls.serviceOf(body.id)),
     )
   );
 }

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { setTimeout as delay } from 'node:timers/promises';
-import { aclsTrustedMs } from '../../../migration/acl/acl-changes.ts';
+import { aclsTrustedMs } from '../../../compat/acl/revocations.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { AclCluster, root, type AclGateway } from './acl-cluster.ts';
 

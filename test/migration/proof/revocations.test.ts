@@ -2,8 +2,9 @@ import { createSign, generateKeyPairSync } from 'node:crypto';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
-import type { AgentProcess } from '../../support/agent-process.ts';
+import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
+import { gatewayCommand } from '../../support/gateway-process.ts';
 import { startLightAgent } from '../../support/light-agent-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { mostGates } from '../../support/skips.ts';
@@ -47,15 +48,65 @@ async function send(
   return [response.status, await response.text()];
 }
 
-describeRealConsul('a revocation through one gateway, while Consul has the ACLs', () => {
+const tokens = { agent: management, default: management };
+const acl = { enabled: true, default_policy: 'deny' };
+let fleet: FleetProcess;
+let host: AgentProcess;
+let made = 0;
+
+async function atFirst(...request: Request): Promise<Readonly<Record<string, string>>> {
+  const [status, text] = await send(fleet.gateway('g1').agent.url, ...request);
+  expect([status, text]).toEqual([200, text]);
+  return JSON.parse(text) as Readonly<Record<string, string>>;
+}
+
+async function granted(): Promise<Granted> {
+  const name = `app-${++made}`;
+  const Rules = 'key_prefix "app/" { policy = "write" }';
+  const policy = await atFirst('PUT', 'acl/policy', { Name: name, Rules });
+  const role = await atFirst('PUT', 'acl/role', { Name: name, Policies: [{ Name: name }] });
+  const Config = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })] };
+  await atFirst('PUT', 'acl/auth-method', { Name: name, Type: 'jwt', Config });
+  await atFirst('PUT', 'acl/binding-rule', { AuthMethod: name, BindType: 'role', BindName: name });
+  const token = await atFirst('POST', 'acl/login', { AuthMethod: name, BearerToken: jwt() });
+  const [secret, accessor] = [must(token['SecretID']), must(token['AccessorID'])];
+  return { name, secret, accessor, role: must(role['ID']), policy: must(policy['ID']) };
+}
+
+/** Of a read, a stale read and a write, at both gateways and at the light agent. */
+async function statuses({ secret }: Granted): Promise<ReadonlySet<number>> {
+  const asked = [host, ...fleet.gateways.map(({ agent }) => agent)].flatMap(({ url }) => [
+    send(url, 'GET', 'kv/app/secret', undefined, secret),
+    send(url, 'GET', 'kv/app/secret?stale', undefined, secret),
+    send(url, 'PUT', 'kv/app/written', {}, secret),
+  ]);
+  return new Set((await Promise.all(asked)).map(([status]) => status));
+}
+
+function testEachRevocation(): void {
+  test.each(revocations)('holds for the next request everywhere: %s', async (_, revocation) => {
+    const token = await granted();
+    expect(await statuses(token)).toEqual(new Set([200]));
+    await atFirst(...revocation(token));
+    expect(await statuses(token)).toEqual(new Set([403]));
+  });
+}
+
+function testStall(): void {
+  test('is acknowledged while another gateway stalls, which refuses the token when it wakes', async () => {
+    const token = await granted();
+    expect(await statuses(token)).toEqual(new Set([200]));
+    const stalled = fleet.gateway('g2');
+    stalled.pause();
+    await atFirst('DELETE', `acl/token/${token.accessor}`).finally(() => stalled.resume());
+    expect(await statuses(token)).toEqual(new Set([403]));
+  });
+}
+
+describeRealConsul('a revocation through one gateway', () => {
   let consul: RealConsul;
-  let fleet: FleetProcess;
-  let host: AgentProcess;
-  let made = 0;
 
   beforeAll(async () => {
-    const tokens = { agent: management, default: management };
-    const acl = { enabled: true, default_policy: 'deny' };
     consul = await startRealConsul({
       config: { acl: { ...acl, tokens: { ...tokens, master: management } } },
     });
@@ -70,35 +121,6 @@ describeRealConsul('a revocation through one gateway, while Consul has the ACLs'
     await consul?.stop();
   });
 
-  async function atFirst(...request: Request): Promise<Readonly<Record<string, string>>> {
-    const [status, text] = await send(fleet.gateway('g1').agent.url, ...request);
-    expect([status, text]).toEqual([200, text]);
-    return JSON.parse(text) as Readonly<Record<string, string>>;
-  }
-
-  async function granted(): Promise<Granted> {
-    const name = `app-${++made}`;
-    const Rules = 'key_prefix "app/" { policy = "write" }';
-    const policy = await atFirst('PUT', 'acl/policy', { Name: name, Rules });
-    const role = await atFirst('PUT', 'acl/role', { Name: name, Policies: [{ Name: name }] });
-    const Config = { JWTValidationPubKeys: [publicKey.export({ type: 'spki', format: 'pem' })] };
-    await atFirst('PUT', 'acl/auth-method', { Name: name, Type: 'jwt', Config });
-    await atFirst('PUT', 'acl/binding-rule', { AuthMethod: name, BindType: 'role', BindName: name });
-    const token = await atFirst('POST', 'acl/login', { AuthMethod: name, BearerToken: jwt() });
-    const [secret, accessor] = [must(token['SecretID']), must(token['AccessorID'])];
-    return { name, secret, accessor, role: must(role['ID']), policy: must(policy['ID']) };
-  }
-
-  /** Of a read, a stale read and a write, at both gateways and at the light agent. */
-  async function statuses({ secret }: Granted): Promise<ReadonlySet<number>> {
-    const asked = [host, ...fleet.gateways.map(({ agent }) => agent)].flatMap(({ url }) => [
-      send(url, 'GET', 'kv/app/secret', undefined, secret),
-      send(url, 'GET', 'kv/app/secret?stale', undefined, secret),
-      send(url, 'PUT', 'kv/app/written', {}, secret),
-    ]);
-    return new Set((await Promise.all(asked)).map(([status]) => status));
-  }
-
   async function stepTo(phase: Phase): Promise<void> {
     for (const kind of ['catalog', 'kv']) {
       const step = { prefix: '', kind, phase, skip: mostGates, reason: 'a test' };
@@ -111,21 +133,99 @@ describeRealConsul('a revocation through one gateway, while Consul has the ACLs'
 
   describe.each(phases)('in %s', (phase) => {
     beforeAll(() => (phase === 'passthrough' ? undefined : stepTo(phase)));
+    testEachRevocation();
+    if (phase === 'final') testStall();
+  });
 
-    test.each(revocations)('holds for the next request everywhere: %s', async (_, revocation) => {
-      const token = await granted();
-      expect(await statuses(token)).toEqual(new Set([200]));
-      await atFirst(...revocation(token));
-      expect(await statuses(token)).toEqual(new Set([403]));
+  describe('after the import of the ACLs', () => {
+    beforeAll(async () => {
+      const [program, ...first] = gatewayCommand();
+      const sides = [
+        `-from=${consul.url}`,
+        `-token=${management}`,
+        `-to=${fleet.gateway('g1').agent.url}`,
+        `-to-token=${management}`,
+      ];
+      const { code, stderr } = await runCommand(program, [...first, 'migrate', 'acl', ...sides]);
+      expect([code, stderr]).toEqual([0, stderr]);
+      await consul.kill();
     });
+    testEachRevocation();
+    testStall();
+  });
+});
+
+describe('a revocation in a group that has never migrated', () => {
+  beforeAll(async () => {
+    fleet = await FleetProcess.start({
+      isGroup: true,
+      regions: ['eu', 'eu', 'eu'],
+      // A client is faster than these links.
+      links: { delayMs: () => 20 },
+      config: { acl: { ...acl, tokens: { ...tokens, initial_management: management } } },
+    });
+    for (const { agent } of fleet.gateways)
+      await fleet.until(
+        'it writes',
+        async () => (await send(agent.url, 'PUT', 'kv/app/secret', {}))[0] === 200,
+      );
+    host = await startLightAgent([fleet.gateway('g2').agent.url], { config: { acl: { ...acl, tokens } } });
+  });
+  afterAll(async () => {
+    await host?.stop();
+    await fleet?.close();
   });
 
-  test('is acknowledged while the other gateway stalls, which refuses the token when it wakes', async () => {
-    const token = await granted();
-    expect(await statuses(token)).toEqual(new Set([200]));
-    const { pid } = fleet.gateway('g2').agent;
-    process.kill(pid, 'SIGSTOP');
-    await atFirst('DELETE', `acl/token/${token.accessor}`).finally(() => process.kill(pid, 'SIGCONT'));
-    expect(await statuses(token)).toEqual(new Set([403]));
+  testEachRevocation();
+
+  test('stops the requests that wait at a server which was cut off meanwhile', async () => {
+    const { secret, accessor } = await granted();
+    const leader = await fleet.leader();
+    const { name, agent } = must(fleet.gateways.find((each) => each !== leader));
+    expect(await send(agent.url, 'PUT', 'kv/app/written', {}, secret)).toEqual([200, 'true']);
+    fleet.links?.cutOff([name]);
+    expect(await send(leader.agent.url, 'DELETE', `acl/token/${accessor}`)).toEqual([200, 'true']);
+
+    const write = send(agent.url, 'PUT', 'kv/app/late', {}, secret);
+    const reads = ['kv/app/secret', 'kv/app/secret?index=1'].map((path) =>
+      send(agent.url, 'GET', path, undefined, secret),
+    );
+    // As at a server of Consul without a leader. The response also shows that the other requests have been waiting.
+    expect((await send(agent.url, 'GET', 'kv/app/secret?stale', undefined, secret))[0]).toBe(200);
+    fleet.links?.healAll();
+    for (const [status] of await Promise.all([write, ...reads])) expect([403, 500]).toContain(status);
+    expect((await send(leader.agent.url, 'GET', 'kv/app/late'))[0]).toBe(404);
   });
+});
+
+test('a gateway that is cut off serves only stale reads of its own zone, and the owner of the root zone goes on', async () => {
+  fleet = await FleetProcess.start({
+    detectsFailures: true,
+    regions: ['eu', 'eu'],
+    links: { delayMs: () => 0 },
+    config: { acl: { ...acl, tokens: { ...tokens, initial_management: management } } },
+  });
+  try {
+    const { url } = fleet.gateway('g2').agent;
+    await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/app/secret', {}))[0] === 200);
+    await fleet.delegate('app/', 'g2');
+    const { secret, accessor } = await granted();
+    expect(await send(url, 'PUT', 'kv/app/written', {}, secret)).toEqual([200, 'true']);
+    fleet.links?.cutOff(['g2']);
+    await atFirst('DELETE', `acl/token/${accessor}`);
+    await atFirst('PUT', 'kv/other', {});
+
+    const txn = (Verb: string): object => [{ KV: { Verb, Key: 'app/secret' } }];
+    const responses = await Promise.all([
+      send(url, 'PUT', 'kv/app/written', {}, secret),
+      send(url, 'GET', 'kv/app/secret', undefined, secret),
+      send(url, 'PUT', 'txn?stale', txn('delete'), secret),
+      send(url, 'PUT', 'txn?stale', txn('get'), secret),
+      send(url, 'GET', 'kv/app/secret?stale', undefined, secret),
+    ]);
+    expect(responses.map(([status]) => status)).toEqual([500, 500, 500, 200, 200]);
+    expect(responses[0][1]).toContain('cannot tell whether the token was revoked');
+  } finally {
+    await fleet.close();
+  }
 });

@@ -24,7 +24,9 @@ export class AclProcess {
   readonly acl: Acl;
   readonly context: RouteContext;
   readonly #http: SimHttp;
-  #caller: Resolution | undefined;
+  /** By the token of each request, since one that waits is resolved again. */
+  readonly #callers = new Map<string, Resolution>();
+  #requests = 0;
 
   constructor(options: AclProcessOptions) {
     this.options = options;
@@ -32,6 +34,7 @@ export class AclProcess {
     const { gateway, rng } = life;
     const { loop, port, services } = gateway.process;
     services.sealingKey = (body, from) => this.acl.sealingKey(body, from);
+    services.revocations = (body, from) => this.acl.revocations(body, from);
     const shared = contextOf(life);
     const noTokens = {
       initialManagementToken: '',
@@ -67,7 +70,7 @@ export class AclProcess {
       access: {
         defaultToken: '',
         defaultPolicy: this.acl.access.defaultPolicy,
-        resolve: () => must(this.#caller),
+        resolve: (token) => must(this.#callers.get(token)),
       },
       propose: (_, done) => done({ kind: 'kv', applied: true }),
       onDefect,
@@ -87,7 +90,10 @@ export class AclProcess {
 
   /** Several requests may share a caller, to show its permissions at one moment. An allowed write of a key is not carried out. */
   answer(caller: Resolution, method: Method, url: string, body?: object): Promise<HttpAnswer> {
-    this.#caller = caller;
-    return this.#http(method, url, body && JSON.stringify(body));
+    const own = /[?&]token=([^&]*)/.exec(url)?.[1];
+    const token = own ?? `request-${++this.#requests}`;
+    this.#callers.set(token, caller);
+    const withToken = own === undefined ? `${url}${url.includes('?') ? '&' : '?'}token=${token}` : url;
+    return this.#http(method, withToken, body && JSON.stringify(body));
   }
 }

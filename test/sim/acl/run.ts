@@ -208,15 +208,15 @@ class AclRun {
     this.#answers[status === 500 ? 'unavailable' : status === 403 ? 'refused' : 'rights'] += 1;
     if (status === 500) return undefined;
     if (status === 403) return text;
-    const allowed = async (method: 'GET' | 'PUT'): Promise<readonly string[]> => {
-      const answers = await Promise.all(keys.map((key) => at.answer(caller, method, `/v1/kv/${key}`)));
-      return keys.filter((_, i) => answers[i]?.status === 200);
-    };
-    return rightsText(
-      await allowed('GET'),
-      status === 200 ? (JSON.parse(text) as string[]) : [],
-      await allowed('PUT'),
+    const [reads = [], writes = []] = await Promise.all(
+      (['GET', 'PUT'] as const).map((method) =>
+        Promise.all(keys.map(async (key) => (await at.answer(caller, method, `/v1/kv/${key}`)).status)),
+      ),
     );
+    if ([...reads, ...writes].includes(500)) return undefined;
+    const allowed = (statuses: readonly number[]): readonly string[] =>
+      keys.filter((_, i) => statuses[i] === 200);
+    return rightsText(allowed(reads), status === 200 ? (JSON.parse(text) as string[]) : [], allowed(writes));
   }
 
   /** Starts access control beside a machine that is about to start. */

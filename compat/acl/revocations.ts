@@ -1,0 +1,184 @@
+// Makes a change of the fleet's own ACLs take effect in a whole region before it is acknowledged.
+//
+// 1. A gateway that has made a change tells the others of its region how far they must have the logs. They reply when they do. If
+//    one does not reply, the gateway waits for a second.
+// 2. A gateway trusts its copy only for a second after it began to ask its region what they were told, and has fetched that. A
+//    majority of the region must reply, or else the owner of the root zone. It asks only while requests come.
+// 3. Without those replies it is like a server of Consul without a leader. Its copy still counts for stale reads, DNS and the
+//    endpoints of agents and operators. Default reads and writes wait, and are refused (http/request/needs-current-acls.ts).
+//
+// Other regions are not told, and get the change with the log.
+
+import * as z from 'zod/mini';
+import { inTime } from '../../src/kernel/clock.ts';
+import { decode, encode } from '../../src/kernel/codec.ts';
+import { hearsRevocations } from '../../src/kernel/last-release.ts';
+import type { LogPosition } from '../../src/node/requests/rpc-messages.ts';
+import type { MemberView } from '../fleet/fleet-port.ts';
+import type { GossipFleet } from '../fleet/gossip-fleet.ts';
+import { isLive } from '../fleet/member-status.ts';
+import type { ApiRequest } from '../wire/http.ts';
+import { otherMembers } from './servers.ts';
+
+export const aclsTrustedMs = 1000;
+const renewMs = aclsTrustedMs / 2;
+/** How long a gateway waits for the rest of its region when a majority has replied. */
+const stragglerMs = aclsTrustedMs / 4;
+
+const positionsForm = z.array(z.object({ origin: z.string().check(z.maxLength(64)), seq: z.int() }));
+
+/** The IDs or names of what a write of ACLs changes or deletes. Undefined: it only creates something. */
+export function changedByRequest({ path, rest, caller }: ApiRequest): readonly string[] | undefined {
+  if (path === '/v1/acl/logout') return [caller.accessorId];
+  if (path.startsWith('/v1/acl/destroy/') || path === '/v1/acl/update') return [];
+  // Consul finds an entry whatever the case of its ID.
+  return rest === '' ? undefined : [...new Set([rest, rest.toLowerCase()])];
+}
+
+export type RevocationsFleet = Pick<
+  GossipFleet,
+  'call' | 'clock' | 'confirm' | 'hasUpTo' | 'holdMs' | 'members' | 'origins' | 'self' | 'untilHas' | 'zones'
+>;
+
+export class Revocations {
+  readonly #fleet: RevocationsFleet;
+  readonly #stopped: AbortSignal;
+  /** By origin, the seq up to which its log has acknowledged changes. This replica has all of that. */
+  readonly #told = new Map<string, number>();
+  /** When the latest question began that had enough replies. */
+  #checkedMs = -Infinity;
+  #asking: Promise<void> | undefined;
+  #isSilent = false;
+
+  constructor(fleet: RevocationsFleet, stopped: AbortSignal) {
+    this.#fleet = fleet;
+    this.#stopped = stopped;
+  }
+
+  /** Rule 1, for a change that this replica has. `writerIds`: who may have written it, beside the owner of the root zone. */
+  async tell(writerIds: readonly string[]): Promise<void> {
+    const { clock } = this.#fleet;
+    this.note(writerIds);
+    const told = this.#packed();
+    let lastReplyMs = clock.monoMs();
+    const replies = this.#neighbours().map(async (member) => {
+      const isTold = (await this.#call(member, told, aclsTrustedMs)) !== undefined;
+      if (isTold) lastReplyMs = clock.monoMs();
+      return isTold;
+    });
+    // Until its reply, a neighbour may have renewed the trust of the gateway that is silent.
+    if ((await Promise.all(replies)).includes(false))
+      await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
+  }
+
+  /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as they are here. */
+  note(writerIds: readonly string[]): void {
+    const rootId = this.#fleet.zones().find(({ prefix }) => prefix === '')?.ownerId;
+    for (const { origin, nodeId, contiguous } of this.#fleet.origins())
+      if (nodeId === rootId || writerIds.includes(nodeId)) this.#told.set(origin, contiguous);
+  }
+
+  /** Responds to a neighbour that tells or asks. @throws if this replica does not get what it is told */
+  async serve(body: Uint8Array, from: string): Promise<Uint8Array> {
+    if (!(await this.#fetch(body, from))) throw new Error('it has not received the change of the ACLs');
+    return this.#packed();
+  }
+
+  get isCurrent(): boolean {
+    return this.#fleet.clock.monoMs() - this.#checkedMs < aclsTrustedMs;
+  }
+
+  /** Rule 3. Resolves to whether this replica has all that its region had acknowledged before the call. */
+  untilCurrent(): Promise<boolean> {
+    return this.#until(this.#fleet.holdMs);
+  }
+
+  /** Rule 2, before a token is resolved. Undefined: the copy may be used now. */
+  untilAsked(): Promise<void> | undefined {
+    if (this.#isSilent || this.#fleet.clock.monoMs() - this.#checkedMs < renewMs) return undefined;
+    void this.#ask();
+    if (this.isCurrent) return undefined;
+    return this.#until(aclsTrustedMs).then((isCurrent) => {
+      if (isCurrent || this.#isSilent) return;
+      this.#isSilent = true;
+      void this.#until(Infinity).then(() => (this.#isSilent = false));
+    });
+  }
+
+  async #until(waitMs: number): Promise<boolean> {
+    const { monoMs } = this.#fleet.clock;
+    const startMs = monoMs();
+    while (startMs - this.#checkedMs >= aclsTrustedMs) {
+      if (monoMs() - startMs >= waitMs || this.#stopped.aborted) return false;
+      await this.#ask();
+    }
+    return true;
+  }
+
+  /** Resolves with enough replies, or when it is time to ask again. Replies that come later still count. */
+  #ask(): Promise<void> | undefined {
+    if (this.#asking !== undefined) return this.#asking;
+    const { clock } = this.#fleet;
+    const askedMs = clock.monoMs();
+    const neighbours = this.#neighbours();
+    if (neighbours.length === 0) {
+      this.#checkedMs = askedMs;
+      return undefined;
+    }
+    const checked = new Promise<void>((resolve) =>
+      this.#askRegion(neighbours, () => {
+        this.#checkedMs = Math.max(this.#checkedMs, askedMs);
+        resolve();
+      }),
+    );
+    return (this.#asking = inTime(clock, renewMs, checked).then(() => (this.#asking = undefined)));
+  }
+
+  #askRegion(neighbours: readonly MemberView[], onEnough: () => void): void {
+    const fleet = this.#fleet;
+    let replies = 0;
+    let hasWaited = false;
+    const hasMajority = (): boolean => 2 * (replies + 1) > neighbours.length + 1;
+    const asked = neighbours.filter(isLive).map(async (member) => {
+      const told = await this.#call(member, encode([]), fleet.holdMs);
+      if (told === undefined || !(await this.#fetch(told, member.facts.id).catch(() => false))) return;
+      replies += 1;
+      if (hasWaited && hasMajority()) onEnough();
+    });
+    void inTime(fleet.clock, stragglerMs, Promise.all(asked)).then(async () => {
+      hasWaited = true;
+      if (hasMajority() || (await fleet.confirm({ kind: 'key', key: '' })).kind === 'confirmed') onEnough();
+    });
+  }
+
+  async #call({ facts }: MemberView, body: Uint8Array, waitMs: number): Promise<Uint8Array | undefined> {
+    const result = await this.#fleet.call(facts.id, 'revocations', body, waitMs);
+    return result.ok ? result.body : undefined;
+  }
+
+  /** Resolves to whether this replica has got what a neighbour has named. */
+  async #fetch(body: Uint8Array, from: string): Promise<boolean> {
+    const isNew = ({ origin, seq }: LogPosition): boolean => seq > (this.#told.get(origin) ?? 0);
+    const positions = positionsForm.parse(decode(body)) as LogPosition[];
+    const fetched = positions.filter(isNew).map(async (position) => {
+      const has = await this.#fleet.untilHas(position, from);
+      if (has && isNew(position)) this.#told.set(position.origin, position.seq);
+      return has;
+    });
+    return !(await Promise.all(fetched)).includes(false);
+  }
+
+  /** Logs that were removed since are left out. */
+  #packed(): Uint8Array {
+    const positions = [...this.#told].map(([origin, seq]) => ({ origin, seq }) as LogPosition);
+    return encode(positions.filter((position) => this.#fleet.hasUpTo(position)));
+  }
+
+  /** Failed gateways count, since they may only be cut off. */
+  #neighbours(): readonly MemberView[] {
+    const { region } = this.#fleet.self('lan').facts;
+    return otherMembers(this.#fleet).filter(
+      ({ facts }) => facts.region === region && hearsRevocations(facts),
+    );
+  }
+}
