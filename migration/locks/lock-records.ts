@@ -15,6 +15,8 @@ export type Progress =
 
 export interface LockRecord {
   readonly progress: Progress;
+  /** Since when it is not settled, on the monotonic clock. */
+  readonly sinceMs: number;
   /** The lock is settled by the write that is under way. */
   readonly isLastWrite: boolean;
   /** The keeper is to hold it. */
@@ -35,6 +37,7 @@ export interface LockRecord {
 
 const plainKey: LockRecord = {
   progress: { state: 'settled' },
+  sinceMs: 0,
   isLastWrite: false,
   isKept: false,
   isInBatch: false,

@@ -59,16 +59,16 @@ export function judgeLostLocks({ count, some }: LostLocks, to: Phase): GateFindi
   return { state: 'red', detail: held + why, keys: some };
 }
 
-/** Adds a warning to what the gate has found. */
+/** Stops a cutover that could not be rolled back. */
 export function withOversized(finding: GateFinding, { oversized }: LostLocks): GateFinding {
   if (oversized === undefined || oversized.count === 0) return finding;
   const { count, some } = oversized;
   const more = count > some.length ? ` and ${count - some.length} more` : '';
   return {
-    ...finding,
-    ...(finding.state === 'green' && { warns: true }),
+    state: 'red',
     detail:
-      `${finding.detail}. A locked value above ${lockedBytesMax / 1024} KiB blocks a rollback: shorten ` +
+      (finding.state === 'green' ? 'a' : `${finding.detail}. A`) +
+      ` locked value above ${lockedBytesMax / 1024} KiB blocks a rollback: shorten ` +
       `${some.map((key) => JSON.stringify(key)).join(', ')}${more} first`,
     keys: [...(finding.keys ?? []), ...some],
   };

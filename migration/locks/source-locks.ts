@@ -6,6 +6,7 @@ import { decodeKv, type KvValue } from '../../src/state/values.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isLockDelay } from '../consul/write/consul-txn.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
+import { pausedLocks } from './rules/paused-locks.ts';
 import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { DeletedLocks } from './deleted-locks.ts';
 import { Keeper } from './keeper.ts';
@@ -26,7 +27,8 @@ export interface SourceLocksOptions extends Pick<
 
 /**
  * - `keep`: the keeper holds the kept locks;
- * - `prepare`: the same, and `LockIndex` is counted up until one transaction for each key is left;
+ * - `prepare`: the same, and `LockIndex` is counted up until one transaction for each key is left. That holds for as many locks as
+ *   fit into a write pause. The others have the goal `restore` already;
  * - `restore`: Consul has each lock as the gateways have it.
  */
 type Goal = 'keep' | 'prepare' | 'restore';
@@ -72,6 +74,8 @@ export class SourceLocks {
   readonly #keeper: Keeper;
   readonly #deleted: DeletedLocks;
   #goal: Goal = 'keep';
+  /** In `prepare`: the kept locks that wait for the write pause. */
+  #paused: ReadonlySet<string> = new Set();
   /** The operator accepts that this rollback loses locks. */
   #mayLose = false;
   readonly #locks = new LockRecords(({ progress: { state }, isLost }) => {
@@ -113,12 +117,22 @@ export class SourceLocks {
 
   /** Whether all locks are at their goal, or Consul has refused that. */
   get isSettled(): boolean {
-    for (const { progress } of this.#locks.unsettled.values()) if (progress.state !== 'refused') return false;
+    return this.isSettledUpTo(Infinity);
+  }
+
+  /** As `isSettled`, but locks that have changed after this time may still wait. */
+  isSettledUpTo(monoMs: number): boolean {
+    for (const { progress, sinceMs } of this.#locks.unsettled.values())
+      if (progress.state !== 'refused' && sinceMs <= monoMs) return false;
     return true;
   }
 
   get isRollingBack(): boolean {
     return this.#goal !== 'keep';
+  }
+
+  get areWritesPaused(): boolean {
+    return this.#goal === 'restore';
   }
 
   /** When `take` has keys next, in monotonic milliseconds. */
@@ -166,7 +180,12 @@ export class SourceLocks {
     }
     const isLock = session !== '' || lockIndex > 0;
     if (isLock && !this.keeps(key)) this.#locks.change(key, { isKept: true, isInBatch: true });
-    if (this.#goal === 'restore') this.#lookAgain(key);
+    if (this.#goalOf(key) === 'restore') this.#lookAgain(key);
+  }
+
+  /** To be called with each key that a commit has written. The end of a session changes a restored lock at Consul too. */
+  committed(key: string): void {
+    if (this.#isRestoredEarly(key)) this.#lookAgain(key);
   }
 
   /** To be called with the keys of a finished batch. It may have written a new lock without the keeper, or not at all. */
@@ -183,7 +202,7 @@ export class SourceLocks {
     this.#note(key, content, '');
     // The count of a lock that changes hands often would otherwise begin again each time, and never end.
     const isTaken = progress.state === 'settled' || progress.state === 'counting';
-    const isHeld = keeper !== undefined && this.#goal !== 'restore' && isTaken;
+    const isHeld = keeper !== undefined && this.#goalOf(key) !== 'restore' && isTaken;
     return isHeld && content.value.length <= lockedBytesMax
       ? { ...write, ops: [{ verb: 'lock', session: keeper }] }
       : write;
@@ -217,7 +236,8 @@ export class SourceLocks {
     const index = there?.modifyIndex ?? 0;
     const isContested = this.#options.store.isContested(key);
     const { isLasting, isExpired } = this.#locks.get(key);
-    const mayGo = this.#goal === 'restore' || isExpired || (there === null && !isLasting);
+    const isRestoring = this.#goalOf(key) === 'restore';
+    const mayGo = isRestoring || isExpired || (there === null && !isLasting);
     if (mayGo && here === undefined && (there === null || !isContested)) {
       if (there === null) return this.#settleDeleted(key);
       this.#locks.change(key, { isLastWrite: true });
@@ -235,7 +255,7 @@ export class SourceLocks {
       return this.refused(key, 'its value is too long for a transaction: shorten it, or delete the key');
     this.#locks.change(key, next.isLast ? { isLastWrite: true } : { isLastWrite: false, isKept: true });
     this.#assertWrite(key, next, holder, (here ?? free).session);
-    if (!isContested) this.#note(key, content, this.#goal === 'restore' ? (here?.session ?? '') : '');
+    if (!isContested) this.#note(key, content, isRestoring ? (here?.session ?? '') : '');
     return { key, content, index, ops: next.ops };
   }
 
@@ -244,7 +264,7 @@ export class SourceLocks {
     for (const { key, content, ops } of writes) {
       const last = ops?.at(-1);
       const isWithKeeper = last?.verb === 'lock' && last.session === this.#keeper.id;
-      const isPreparing = this.#goal === 'prepare';
+      const isPreparing = this.#goalOf(key) === 'prepare';
       const { isKept, isLastWrite, progress } = this.#locks.get(key);
       if (isWithKeeper && this.explains(key, content)) this.#locks.change(key, { leftBehind: [content] });
       else if (isPreparing && !isKept) this.#locks.change(key, { leftBehind: [] });
@@ -286,6 +306,13 @@ export class SourceLocks {
 
   /** Begins the part of a rollback that needs no write pause. */
   prepare(): void {
+    const kept = this.#keptKeys().map((key) => {
+      const here = this.#here(key);
+      return { key, lockIndex: here?.lockIndex ?? 0, valueBytes: here?.value.length ?? 0 };
+    });
+    this.#paused = new Set(pausedLocks(kept));
+    // The keeper takes the kept locks without waiting for other gateways from here on, also after an abort.
+    this.#applied = 'yes';
     this.#aim('prepare', this.#differingKeys());
   }
 
@@ -294,13 +321,13 @@ export class SourceLocks {
    * @throws Trouble naming a lock whose session Consul does not have
    */
   restore(mayLose: boolean): void {
-    const held = this.#heldHere();
+    const held = this.#heldHere().filter(({ key }) => !this.#isRestoredEarly(key));
     const unknown = held.filter(({ session }) => !isAtSource(this.#options.gateway.view, session));
     const [first] = unknown;
     if (first !== undefined && !mayLose)
       throw notTaken(first.key, `Consul does not know session ${first.session}`);
-    this.#aim('restore', [...this.#differingKeys(), ...held.map(({ key }) => key)]);
-    // In `prepare` the keeper has taken the kept locks without waiting for other gateways. After an abort it does not wait either.
+    const differing = this.#differingKeys().filter((key) => !this.#isRestoredEarly(key));
+    this.#aim('restore', [...differing, ...held.map(({ key }) => key)]);
     this.#applied = 'yes';
     this.#mayLose = mayLose;
     for (const { key } of unknown) this.#locks.change(key, { isLost: true });
@@ -318,23 +345,32 @@ export class SourceLocks {
     }
   }
 
-  /** Ends `prepare`, or aborts `restore`. The keeper takes back the locks that were already restored at Consul. */
+  /** Aborts a rollback. The keeper takes back the locks that were already restored at Consul. */
   keep(): void {
-    const wasRestoring = this.#goal === 'restore';
-    if (wasRestoring) for (const { key } of this.#heldHere()) this.#locks.change(key, { isKept: true });
+    if (this.#goal === 'restore')
+      for (const { key } of this.#heldHere()) this.#locks.change(key, { isKept: true });
     this.#aim(
       'keep',
-      this.#keptKeys().filter((key) => wasRestoring || this.#locks.unsettled.has(key)),
+      this.#keptKeys().filter((key) => this.#goalOf(key) === 'restore' || this.#locks.unsettled.has(key)),
     );
   }
 
   /** Of all locks, only those of `keys` may differ from the new goal. */
   #aim(goal: Goal, keys: readonly string[]): void {
-    for (const key of this.#locks.keysWhere(() => true))
+    for (const key of this.#locks.keysWhere(({ progress, isLost }) => isLost || progress.state !== 'settled'))
       this.#locks.change(key, { progress: { state: 'settled' }, isLastWrite: false, isLost: false });
     [this.#goal, this.#mayLose] = [goal, false];
     for (const key of keys) this.#lookAgain(key);
     this.#options.wake();
+  }
+
+  #goalOf(key: string): Goal {
+    return this.#goal === 'prepare' && this.keeps(key) && !this.#paused.has(key) ? 'restore' : this.#goal;
+  }
+
+  /** Whether Consul has the lock as it is here, though the write pause has not begun. */
+  #isRestoredEarly(key: string): boolean {
+    return this.#goal === 'prepare' && this.#goalOf(key) === 'restore' && !this.#locks.unsettled.has(key);
   }
 
   /** What Consul is to have after a rollback. */
@@ -342,7 +378,7 @@ export class SourceLocks {
     const { session, lockIndex } = here ?? free;
     const isCounted = lockIndex <= lockIndexMax && (session !== '' || !isContested);
     const holder = this.#locks.get(key).isLost ? '' : session;
-    if (lockIndex > lockIndexMax && this.#goal === 'restore')
+    if (lockIndex > lockIndexMax && this.#goalOf(key) === 'restore')
       this.#options.gateway.log.warn({ key, lockIndex }, 'LockIndex is too high to be restored at Consul');
     const isNew = holder !== '' && holder !== there.session;
     return { session: holder, lockIndex: isCounted ? lockIndex : there.lockIndex + Number(isNew) };
@@ -352,7 +388,7 @@ export class SourceLocks {
   #opsOf(key: string, there: LockState, wanted: LockState): LockOps | undefined {
     const keeper = this.#keeper.id;
     const restoring = opsToRestore(there, wanted, keeper);
-    if (this.#goal === 'restore' || (this.#goal === 'prepare' && !restoring.isLast)) return restoring;
+    if (this.#goalOf(key) === 'restore' || (this.#goal === 'prepare' && !restoring.isLast)) return restoring;
     if (this.#locks.get(key).isKept)
       return keeper === undefined ? undefined : { ops: opsToKeep(there.session, keeper), isLast: true };
     // A free lock that gets its final state now needs no work during the write pause.
@@ -378,7 +414,7 @@ export class SourceLocks {
     const { isKept, isLost } = this.#locks.get(key);
     const last = ops.findLast((op) => op.verb !== 'set');
     const next = last === undefined ? there : last.verb === 'lock' ? last.session : '';
-    const isRestoring = this.#goal === 'restore';
+    const isRestoring = this.#goalOf(key) === 'restore';
     assertRule(1, isRestoring || !isKept || next === keeper);
     assertRule(2, next === '' || next === keeper || (isRestoring && next === here));
     assertRule(3, this.#goal !== 'keep' || this.#applied === 'yes' || there === '');
@@ -386,7 +422,8 @@ export class SourceLocks {
   }
 
   #become(key: string, progress: Progress): undefined {
-    this.#locks.change(key, { progress, isLastWrite: false, isInBatch: false });
+    const sinceMs = this.#locks.unsettled.get(key)?.sinceMs ?? this.#options.gateway.clock.monoMs();
+    this.#locks.change(key, { progress, sinceMs, isLastWrite: false, isInBatch: false });
   }
 
   #lookAgain(key: string): void {

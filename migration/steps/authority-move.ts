@@ -274,7 +274,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     // Only the next leader knows whether anything must be undone (rule S4). The write pauses end by themselves (rule S1).
     if (isInDoubt) return { ...outcome, kind: 'in-doubt' };
     if (isTermKeyRaised) await actions.restoreTermKey().catch(() => {});
-    if (isRollback && pausedFromMs !== undefined) await actions.keepLocks().catch(() => {});
+    if (isRollback) await actions.keepLocks().catch(() => {});
     return outcome;
   } finally {
     if (pausedFromMs !== undefined && !isInDoubt) {

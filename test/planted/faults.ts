@@ -178,6 +178,12 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: [heldLocks, 'a later lock'],
   },
   {
+    name: 'held locks: a rollback restores all locks in its write pause',
+    file: sourceLocks,
+    change: ['new Set(pausedLocks(kept))', 'new Set(this.#keptKeys())'],
+    caughtBy: ['sim/many-locks', 'can be rolled back'],
+  },
+  {
     name: 'held locks: a lock is granted before the keeper has it',
     file: afterCutover,
     change: ['owner === undefined', 'true'],

@@ -42,7 +42,10 @@ export interface KeyReverseReplication extends MigrationPart {
   caughtUp(prefix: string, waitMs: number): Promise<boolean>;
   /** Compares all keys below the prefix. Those that differ are copied, or are contested. */
   sweep(prefix: string): Promise<SweepResult>;
-  /** Counts `LockIndex` up at Consul, before the write pause of a rollback. Resolves to false after `waitMs`. */
+  /**
+   * Does before the write pause of a rollback all work on locks that would not fit into it. Resolves to false after `waitMs`.
+   * Otherwise `handOver` or `keepAuthority` must follow.
+   */
   prepareLocks(prefix: string, waitMs: number): Promise<boolean>;
   /**
    * Ends reverse replication for a rollback, in the write pause and once it is drained: Consul gets the locks as they are here.
@@ -251,7 +254,10 @@ export function openKeyReverseReplication(
     prepareLocks: async (prefix, waitMs) => {
       const { locks } = await runningAt(prefix);
       locks.prepare();
-      return caughtUp(prefix, waitMs).finally(() => locks.keep());
+      // Without time left, the coordinator has given up already.
+      const isPrepared = waitMs > 0 && (await caughtUp(prefix, waitMs));
+      if (!isPrepared) locks.keep();
+      return isPrepared;
     },
     handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
       const one = await runningAt(prefix);

@@ -47,7 +47,7 @@ const keysPerBatch = 60;
 const creationsPerBatch = 16;
 /** A batch costs two flushes and a transaction, however few keys it has. So batches that are not full begin this far apart. */
 const gatherMs = 200;
-/** The locks of a rollback are handed over in its write pause, by parallel transactions. */
+/** The locks of a rollback are handed over by parallel transactions. */
 const locksPerBatch = 1024;
 const backoff = { firstMs: 200, ceilingMs: 5000 };
 /** How often Consul is searched for writes that bypass the gateways. A large tree is searched less often, at this rate. */
@@ -195,6 +195,7 @@ export class RuleReverseReplication {
   committed(key: string): void {
     const born = this.#order.bornByLastWrite(key);
     if (born !== undefined && !this.#swept) this.#order.noteEarly(key);
+    this.locks.committed(key);
     this.#touched(key, born);
   }
 
@@ -225,7 +226,12 @@ export class RuleReverseReplication {
 
   /** As `drained`, but keys that have changed after this time may still wait. */
   hasCopiedUpTo(monoMs: number): boolean {
-    return this.#swept && this.#queue.oldestMs > monoMs && this.#oversized.size === 0 && this.locks.isSettled;
+    return (
+      this.#swept &&
+      this.#queue.oldestMs > monoMs &&
+      this.#oversized.size === 0 &&
+      this.locks.isSettledUpTo(monoMs)
+    );
   }
 
   get lagMs(): number {
@@ -426,6 +432,7 @@ export class RuleReverseReplication {
     const { store } = this.#options;
     const read = await this.#readThere(await this.locks.take(locksPerBatch));
     const writes: Write[] = [];
+    const changes: Change[] = [];
     for (const [key, there] of read) {
       const action = this.#decisions.of(key, there);
       if (this.#unnameable.has(key) || action.kind === 'uncopied') {
@@ -437,9 +444,13 @@ export class RuleReverseReplication {
         await this.#continuity.assertUnbroken();
         await store.write(this.#decisions.contested(key, action.why, there));
       }
+      // The end of a session that held the lock at Consul has changed the key there too.
+      if (action.kind === 'same' && (store.written(key) ?? action.index) !== action.index)
+        changes.push(keepWritten(key, action.index));
       const write = this.locks.writeOf(key, there);
       if (write !== undefined) writes.push(write);
     }
+    await store.write(...changes);
     const [first, ...others] = transactionsOf(writes);
     // The first transaction writes the progress key, which the others check.
     if (first !== undefined && (await this.#write(termCheck, first)) && others.length > 0)
@@ -471,10 +482,10 @@ export class RuleReverseReplication {
     for (const writes of refused) await this.#write(termCheck, writes);
   }
 
-  /** The requests of a rollback get the budget first, because writes are paused. */
+  /** The requests of a rollback get the budget first while writes are paused. */
   get #consul(): Consul {
     const { consul } = this.#options;
-    return this.locks.isRollingBack ? (this.#forStep ??= consul.with({ priority: 'step' })) : consul;
+    return this.locks.areWritesPaused ? (this.#forStep ??= consul.with({ priority: 'step' })) : consul;
   }
 
   #batchId(): string {

@@ -56,13 +56,12 @@ test.each([
   [
     370 * 1024 + 1,
     {
-      state: 'green',
-      warns: true,
+      state: 'red',
       detail: expect.stringContaining('blocks a rollback: shorten "leader" first'),
       keys: ['leader'],
     },
   ],
-])('a cutover warns of a locked value only if it blocks the rollback: %i bytes', async (bytes, finding) => {
+])('a locked value stops a cutover only if it would block the rollback: %i bytes', async (bytes, finding) => {
   const gateway = await holding(twin('db1', '15s'), bytes);
   const phases = new FakePhases(ruleOf('kv', '', 'local-reads'));
   const context = partContext(gateway, phases, sourceSettings('http://127.0.0.1:1'));

@@ -1,0 +1,131 @@
+import { expect, test } from '@jest/globals';
+import { keeperName } from '../../migration/consul/rules/keeper.ts';
+import type { StepReport } from '../../migration/steps/step-coordinator.ts';
+import { must } from '../../src/kernel/assert.ts';
+import { entryAt } from './lib/leaders.ts';
+import { play, prefix, type Scene } from './lib/scene.ts';
+import { Site } from './lib/site.ts';
+
+// Keys that end with their sessions, as Celery's results do. A quarter of the default request budget stands for four times as many.
+
+const plan = { links: {}, clientsPerGateway: 0, requestsPerSecondMax: 50 };
+const keysOf = (folder: string, count: number): readonly string[] =>
+  Array.from({ length: count }, (_, n) => `${prefix}${folder}/${n}`);
+
+function clientsOf(scene: Scene) {
+  const { fleet, owner, pass } = scene;
+  const { source } = fleet.migration;
+  const site = new Site(scene);
+  const put = (path: string, body: string, done?: (text: string) => void): void =>
+    must(fleet.migration.process(owner)).request('PUT', path, body, ({ text }) => done?.(text));
+  return {
+    put,
+    session: async (Behavior: string): Promise<string> => {
+      let id = '';
+      const body = JSON.stringify({ Behavior, LockDelay: '0s' });
+      put('/v1/session/create', body, (text) => (id = (JSON.parse(text) as { ID: string }).ID));
+      await pass(300);
+      return id;
+    },
+    /** Cuts over with keys that a session holds. */
+    cutOver: async (id: string, keys: readonly string[]): Promise<void> => {
+      for (const key of keys) source.ask('PUT', `/v1/kv/${key}?acquire=${id}`, 'result');
+      await pass(5000);
+      await site.step('cutover');
+      await pass(5000);
+    },
+    rollBack: () => site.order<StepReport>('step', { prefix, phase: 'local-reads' }),
+    holders: (keys: readonly string[]) => new Set(keys.map((key) => source.holder(key))),
+    isKept: (key: string) =>
+      source.ask('GET', `/v1/session/info/${source.holder(key) ?? ''}`).includes(keeperName),
+  };
+}
+
+test('a cutover with more held keys than fit into a write pause can be rolled back', () =>
+  play(
+    async (scene) => {
+      const { source } = scene.fleet.migration;
+      const clients = clientsOf(scene);
+      const [stays, ends] = [await clients.session('delete'), await clients.session('delete')];
+      const [held, deleted, leader] = [keysOf('held', 1500), keysOf('deleted', 200), `${prefix}leader`];
+      for (const key of deleted) source.ask('PUT', `/v1/kv/${key}?acquire=${ends}`, 'result');
+      await clients.cutOver(stays, [...held, leader]);
+      source.ask('PUT', `/v1/session/destroy/${ends}`);
+      for (const verb of ['release', 'acquire', 'release']) {
+        clients.put(`/v1/kv/${leader}?${verb}=${stays}`, '');
+        await scene.pass(500);
+      }
+      let atPause: unknown;
+      scene.fleet.migration.onStage = (_, { stage }) => {
+        if (stage === 'hold') atPause = clients.isKept(leader);
+      };
+      expect(await clients.rollBack()).toMatchObject({ result: 'done' });
+      expect([atPause, source.entry(leader)]).toMatchObject([true, { session: '', lockIndex: 2 }]);
+      expect(clients.holders(held)).toEqual(new Set([stays]));
+      expect(deleted.filter((key) => source.entry(key) !== undefined)).toEqual([]);
+    },
+    0,
+    plan,
+  ));
+
+test('locks that are taken, released and lost while a rollback restores many others arrive at Consul as they are', () =>
+  play(
+    async (scene) => {
+      const { fleet, owner } = scene;
+      const { source } = fleet.migration;
+      const clients = clientsOf(scene);
+      const stays = await clients.session('release');
+      const ending = [await clients.session('delete'), await clients.session('release')];
+      const [held, later] = [keysOf('held', 1500), keysOf('later', 1000)];
+      const lost = ending.map((id, n) => {
+        source.ask('PUT', `/v1/kv/${prefix}a/${n}?acquire=${id}`, 'result');
+        return `${prefix}a/${n}`;
+      });
+      await clients.cutOver(stays, held);
+      let [isPreparing, taken] = [true, 0];
+      const work = (): void => {
+        if (!isPreparing) return;
+        clients.put(`/v1/kv/${later[taken]}?acquire=${stays}`, 'result');
+        clients.put(`/v1/kv/${held[taken++]}?release=${stays}`, 'released');
+        if (ending.length === 0)
+          for (const key of lost) clients.put(`/v1/kv/${key}?acquire=${stays}`, 'again');
+        else if (source.holder(must(lost[0])) === ending[0])
+          for (const id of ending.splice(0)) source.ask('PUT', `/v1/session/destroy/${id}`);
+        fleet.queue.after(200, work);
+      };
+      let expected: unknown;
+      const stateOf = (entryOf: (key: string) => ReturnType<typeof entryAt>): readonly string[] =>
+        [...lost, ...held, ...later].map(
+          (key) => `${key} ${entryOf(key)?.session} ${entryOf(key)?.lockIndex}`,
+        );
+      fleet.migration.onStage = (_, { stage }) => {
+        isPreparing = stage === 'prepare';
+        if (isPreparing) work();
+        if (stage === 'step') expected = stateOf((key) => entryAt(owner, key));
+      };
+      expect(await clients.rollBack()).toMatchObject({ result: 'done' });
+      expect([ending, clients.holders(lost)]).toEqual([[], new Set([stays])]);
+      expect(stateOf((key) => source.entry(key))).toEqual(expected);
+    },
+    0,
+    plan,
+  ));
+
+test('a rollback that is aborted before its write pause returns all locks to the keeper', () =>
+  play(
+    async (scene) => {
+      const { source } = scene.fleet.migration;
+      const clients = clientsOf(scene);
+      const held = keysOf('held', 150);
+      await clients.cutOver(await clients.session('delete'), held);
+      scene.fleet.migration.onStage = (_, { stage }) => {
+        if (stage === 'prepare') source.put(`${prefix}bypassed`, 'written at Consul');
+      };
+      expect((await clients.rollBack()).message).toContain('aborted while preparing');
+      await scene.pass(3000);
+      expect(held.filter((key) => !clients.isKept(key))).toEqual([]);
+      source.put(`${prefix}bypassed`, null);
+    },
+    0,
+    plan,
+  ));
