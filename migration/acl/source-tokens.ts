@@ -91,7 +91,7 @@ export class SourceTokens implements TokenStore {
   }
 
   async policy(id: string): Promise<PolicyRecord | null> {
-    const found = await this.#readOwn(`/v1/acl/policy/${id}`);
+    const found = await this.entry(`/v1/acl/policy/${id}`);
     if (found === null) return null;
     const policy = policyForm.parse(found);
     return {
@@ -103,7 +103,7 @@ export class SourceTokens implements TokenStore {
   }
 
   async role(id: string): Promise<Grants | null> {
-    const found = await this.#readOwn(`/v1/acl/role/${id}`);
+    const found = await this.entry(`/v1/acl/role/${id}`);
     return found === null ? null : grantsOf(roleForm.parse(found));
   }
 
@@ -122,7 +122,7 @@ export class SourceTokens implements TokenStore {
     const tokens = found.map((each) => tokenForm.parse(each));
     if (tokens[0] === undefined) return null;
     const roleIds = tokens.flatMap(({ Roles }) => idsOf(Roles));
-    const roles = await Promise.all(roleIds.map((id) => this.#readOwn(`/v1/acl/role/${id}`)));
+    const roles = await Promise.all(roleIds.map((id) => this.entry(`/v1/acl/role/${id}`)));
     const holders = [...found, ...roles.filter((each) => each !== null)];
     const policyIds = new Set(holders.flatMap((each) => idsOf(roleForm.parse(each).Policies)));
     const policies = await Promise.all([...policyIds].map((id) => this.policy(id)));
@@ -136,7 +136,8 @@ export class SourceTokens implements TokenStore {
     };
   }
 
-  async #readOwn(path: string): Promise<unknown> {
+  /** Reads with the migration token. Null: Consul has no such entry. */
+  async entry(path: string): Promise<unknown> {
     try {
       const found = await this.#read(path, this.#consul.token);
       // Older versions say the same of a missing policy and of an unknown token.

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
+import { isJsonObject, parseJson, renderJson, type JsonObject } from '../../compat/wire/go-json.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Requester } from '../consul/http/connection.ts';
@@ -9,6 +9,7 @@ import {
   answerTo,
   changesOf,
   idOf,
+  listOf,
   tables,
   textOf,
   type ListChanges,
@@ -146,20 +147,60 @@ const singular: Readonly<Record<ListChanges['name'], string>> = {
 };
 
 /** What clients have changed directly at Consul since the last reading, which the gateways lack. Never rejects. */
-export async function directChanges({ read, clock }: Switch, imported: Reading): Promise<readonly string[]> {
+export async function directChanges(
+  { gateway, read, clock }: Switch,
+  imported: Reading,
+): Promise<readonly string[]> {
   try {
     // Consul deletes expired tokens itself, and the gateways end them too. Its clock may be a little ahead.
     const hasExpired = (entry: JsonObject): boolean =>
       Date.parse(textOf(entry, 'ExpirationTime')) <= clock.fleetMs() + 5000;
-    return changesOf(imported.lists, (await read()).lists).flatMap(({ name, changed, removed }) => [
-      ...changed.map((entry) => `${singular[name]} ${idOf(entry)} was created or changed`),
-      ...removed
-        .filter((entry) => !hasExpired(entry))
-        .map((entry) => `${singular[name]} ${idOf(entry)} was deleted`),
-    ]);
+    const lacking: string[] = [];
+    // In a federation the gateways write to Consul too (../routing/acls-for-secondaries.ts).
+    const agrees = async (
+      name: ListChanges['name'],
+      entry: JsonObject,
+      isRemoved: boolean,
+    ): Promise<boolean> =>
+      imported.others.length > 0 &&
+      (await permissionsAt(gateway, name, entry)) === (isRemoved ? null : permissionsOf(entry));
+    for (const { name, changed, removed } of changesOf(imported.lists, (await read()).lists)) {
+      for (const entry of changed)
+        if (!(await agrees(name, entry, false)))
+          lacking.push(`${singular[name]} ${idOf(entry)} was created or changed`);
+      for (const entry of removed)
+        if (!hasExpired(entry) && !(await agrees(name, entry, true)))
+          lacking.push(`${singular[name]} ${idOf(entry)} was deleted`);
+    }
+    return lacking;
   } catch (error) {
     return [`Consul could not be read again, so anything may have changed: ${errorText(error)}`];
   }
+}
+
+/** Null: the gateway has no such entry. Undefined: it cannot be compared. */
+async function permissionsAt(
+  gateway: Requester,
+  name: ListChanges['name'],
+  entry: JsonObject,
+): Promise<string | null | undefined> {
+  const path = `/v1/acl/${singular[name].replace(' ', '-')}/${encodeURIComponent(idOf(entry))}`;
+  const { status, text } = await answerTo(gateway, { method: 'GET', path, bytesMax: answerBytesMax });
+  if (status === 404 || (status === 403 && text.includes('token does not exist'))) return null;
+  const parsed =
+    status === 200 && name !== 'AuthMethods' && name !== 'BindingRules' ? parseJson(text) : undefined;
+  return parsed?.ok === true && isJsonObject(parsed.value) ? permissionsOf(parsed.value) : undefined;
+}
+
+/** What a token, role or policy grants, as text that does not depend on the order of its links. */
+function permissionsOf(entry: JsonObject): string {
+  const lists = ['Policies', 'Roles', 'ServiceIdentities', 'NodeIdentities', 'TemplatedPolicies'].map(
+    (list) =>
+      listOf(entry[list])
+        .map((item) => textOf(item, 'ID') || renderJson(item))
+        .toSorted(),
+  );
+  return renderJson([textOf(entry, 'Rules'), entry['Datacenters'] ?? [], ...lists]);
 }
 
 async function sendAll(gateway: Requester, lists: Lists): Promise<void> {

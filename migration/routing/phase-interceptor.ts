@@ -54,6 +54,7 @@ import type { ReadOptions } from '../../compat/wire/read-options.ts';
 import { GroupPeers } from './group-peers.ts';
 import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import { OtherDatacenters } from '../fleet/other-datacenters.ts';
+import { AclsForSecondaries } from './acls-for-secondaries.ts';
 import { GlobalAclWrites } from './global-acl-writes.ts';
 import { isBehindSource } from '../consul/read/source-datacenters.ts';
 import type { ConsulEvents } from '../hosts/consul-events.ts';
@@ -92,6 +93,7 @@ export class PhaseInterceptor implements Interceptor {
   readonly #datacenters: DatacenterRouter;
   readonly #others: OtherDatacenters;
   readonly #globalAcls: GlobalAclWrites;
+  readonly #forSecondaries: AclsForSecondaries;
   /** When a client last asked for data without a token, by the monotonic clock. */
   lastTokenlessMs = -Infinity;
   #stopSource = (): void => undefined;
@@ -105,6 +107,7 @@ export class PhaseInterceptor implements Interceptor {
     this.#source = source;
     this.#others = new OtherDatacenters(context);
     this.#globalAcls = new GlobalAclWrites(context, this.#others);
+    this.#forSecondaries = new AclsForSecondaries(context, this.#others);
     this.aclPause = new AclPause(context.gateway, this.#globalAcls);
     this.#renewals = new ForwardedRenewals(context.gateway);
     const peers = (this.#peers = new GroupPeers(context));
@@ -291,7 +294,10 @@ export class PhaseInterceptor implements Interceptor {
 
   /** Consul serves ACL requests until the gateways have imported the ACLs, even if it owns no key any more. */
   #acl(asked: RoutedRequest): Routed {
-    if (asked.context.acl?.isOn === true) return undefined;
+    if (asked.context.acl?.isOn === true) {
+      const reply = this.#forSecondaries.write(asked, () => this.#answer(asked, serveLocally(asked)));
+      return reply && { kind: 'deferred', reply };
+    }
     const acl = this.#context.phases.source?.acl;
     if (acl !== 'allow' && acl !== 'deny') return this.#source.passUnruled(asked);
     if (asked.request.method === 'GET') return this.#source.pass(asked);

@@ -42,7 +42,7 @@ export async function writtenAtHome(
 }
 
 /** Undefined: it names a token that is not here. */
-function writesGlobal(request: ApiRequest, view: ReadView): boolean | undefined {
+export function writesGlobal(request: ApiRequest, view: ReadView): boolean | undefined {
   const scope = aclWriteScope(request);
   if (typeof scope === 'string') return scope === 'global';
   const { accessorId } = scope;

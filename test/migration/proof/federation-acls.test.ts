@@ -1,5 +1,6 @@
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { must } from '../../../src/kernel/assert.ts';
 import { reportGateNames } from '../../support/report-gates.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
@@ -19,6 +20,14 @@ interface Token {
   readonly SecretID: string;
 }
 
+/** A token whose role has a policy that allows `app/`. */
+interface Spare {
+  readonly Name: string;
+  readonly token: Token;
+  readonly role: string;
+  readonly policy: string;
+}
+
 interface Datacenter {
   readonly consul: RealConsul;
   readonly direct: FleetClient;
@@ -28,6 +37,7 @@ interface Datacenter {
 
 describeRealConsul('the migration of a federation whose secondary replicates the ACLs', () => {
   const ends: (() => unknown)[] = [];
+  const spares: Spare[] = [];
   let one: Datacenter;
   let two: Datacenter;
   let tokens: Readonly<Record<'global' | 'revoked' | 'local' | 'onlyInOne', Token>>;
@@ -90,6 +100,17 @@ describeRealConsul('the migration of a federation whose secondary replicates the
     const Rules = 'key_prefix "app/" { policy = "write" }';
     await one.direct.json('/v1/acl/policy', { Name: 'app', Rules });
     await one.direct.json('/v1/acl/policy', { Name: 'app-in-one', Rules, Datacenters: ['dc1'] });
+    for (let at = 0; at < 7; at++) {
+      const Name = `spare-${at}`;
+      const policy = (await one.direct.json<{ ID: string }>('/v1/acl/policy', { Name, Rules })).ID;
+      const role = (await one.direct.json<{ ID: string }>('/v1/acl/role', { Name, Policies: [{ Name }] })).ID;
+      spares.push({
+        Name,
+        policy,
+        role,
+        token: await one.direct.json<Token>('/v1/acl/token', { Roles: [{ Name }] }),
+      });
+    }
     const make = (at: Datacenter, Name: string, Local = false) =>
       at.direct.json<Token>('/v1/acl/token', { Policies: [{ Name }], Local });
     const [global, revoked, onlyInOne] = [
@@ -109,7 +130,52 @@ describeRealConsul('the migration of a federation whose secondary replicates the
     for (const end of ends.toReversed()) await end();
   }, 120_000);
 
-  test('loses no write and refuses no token, and revocations reach the secondary after Consul is off', async () => {
+  /** Each way to lose a permission reaches the secondary, which still asks its Consul. */
+  async function revokeBetweenTheImports(): Promise<void> {
+    const status = async ({ SecretID }: Token): Promise<number> =>
+      (await two.gateway.put(`/v1/kv/app/x?token=${SecretID}`)).status;
+    const until = (token: Token, wanted: number): Promise<void> =>
+      two.fleet.until(`the secondary responds ${wanted}`, async () => (await status(token)) === wanted);
+    const admin = await one.gateway.json<Token>('/v1/acl/token', {
+      Policies: [{ Name: 'global-management' }],
+    });
+    const change = (method: 'PUT' | 'DELETE', path: string, body?: object, by = admin.SecretID) =>
+      one.gateway.ask(method, `/v1/acl/${path}?token=${by}`, body && JSON.stringify(body));
+    const ways = [
+      ({ token }: Spare) => change('DELETE', `token/${token.AccessorID}`),
+      ({ token }: Spare) => change('PUT', `token/${token.AccessorID}`, {}),
+      ({ role }: Spare) => change('DELETE', `role/${role}`),
+      ({ role, Name }: Spare) => change('PUT', `role/${role}`, { Name }),
+      ({ policy }: Spare) => change('DELETE', `policy/${policy}`),
+      ({ policy, Name }: Spare) => change('PUT', `policy/${policy}`, { Name, Rules: '' }),
+    ];
+    for (const [at, way] of ways.entries()) {
+      const spare = must(spares[at]);
+      await until(spare.token, 200);
+      expect(await way(spare)).toMatchObject({ status: 200 });
+      await until(spare.token, 403);
+    }
+
+    // Consul has neither this policy nor its token.
+    const policy = await one.gateway.json<{ ID: string }>('/v1/acl/policy', {
+      Name: 'new',
+      Rules: 'acl = "write"',
+    });
+    const unknown = await one.gateway.json<Token>('/v1/acl/token', { Policies: [{ ID: policy.ID }] });
+    const { token } = must(spares[ways.length]);
+    const path = `token/${token.AccessorID}`;
+    expect(await change('DELETE', path, undefined, unknown.SecretID)).toMatchObject({
+      status: 500,
+      text: expect.stringContaining('in force in dc1, but not in dc2'),
+    });
+    expect(await status(token)).toBe(200);
+    await change('DELETE', path);
+    await until(token, 403);
+    expect(await change('DELETE', `token/${unknown.AccessorID}`)).toMatchObject({ status: 200 });
+    expect(await change('PUT', `policy/${policy.ID}`, { Name: 'new' })).toMatchObject({ status: 200 });
+  }
+
+  test('loses no write and refuses no token, and revocations reach the secondary before its import and after it', async () => {
     const atConsul = await verdicts(two.direct);
     expect(Object.values(atConsul)).toEqual([200, 200, 403, 200, 200, 403]);
 
@@ -133,6 +199,7 @@ describeRealConsul('the migration of a federation whose secondary replicates the
       expect(runs).toMatchObject([{ code: 0 }, { code: 0 }]);
       const finish = (at: Datacenter) => migrate(at, 'finish', `-from=${at.consul.url}`, '-yes');
       expect(await finish(one)).toMatchObject(ending(/Keep Consul running.* in all datacenters\.\n$/));
+      await revokeBetweenTheImports();
       expect(await finish(two)).toMatchObject(ending(/\nConsul can be turned off in all datacenters\.\n$/));
       await Promise.all([one.consul.kill(), two.consul.kill()]);
       expect(await verdicts(two.gateway)).toEqual(atConsul);
