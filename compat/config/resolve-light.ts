@@ -10,7 +10,7 @@ type Light = Pick<AgentConfig, 'gateways' | 'gatewayTls' | 'plaintextProblem' | 
 const gatewaysMax = 64;
 
 /** Keys of a Consul client's configuration that are about the gossip pool, and those that only gateways follow. */
-const unusedKeys = ['retry_join', 'start_join', 'encrypt', 'migration', 'ui', 'ui_config'] as const;
+const unusedKeys = ['retry_join', 'start_join', 'migration', 'ui', 'ui_config'] as const;
 
 /** As `gateway_tls_server_name`, it takes every certificate of the CA, as Consul does without `verify_server_hostname`. */
 export const anyServerName = '*';

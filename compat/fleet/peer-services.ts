@@ -1,6 +1,7 @@
 import * as z from 'zod/mini';
 import type { Effect } from '../../src/node/machine-port.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
+import type { HostKeys } from '../light/host-keys.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import type { KeyringAnswer, KeyringOperation } from './fleet-port.ts';
 import { decode } from '../../src/kernel/codec.ts';
@@ -22,6 +23,8 @@ export interface PeerServicesOptions {
   readonly nodeName: string;
   /** Undefined if gossip is not encrypted. */
   readonly keyring: KeyringKeys | undefined;
+  /** Undefined without a listener for hosts. */
+  readonly hostKeys?: () => Pick<HostKeys, 'offered' | 'remove'> | undefined;
   readonly onEvent: (event: UserEvent) => void;
   /** Returns false if no session of this id expires here. */
   readonly renewSession: (id: string) => boolean | Promise<boolean>;
@@ -91,6 +94,7 @@ const keyringForm = z.union([
     ok: z.literal(true),
     keys: z.array(text(256)).check(z.maxLength(64)),
     primary: text(256),
+    hostKeys: z.optional(z.array(text(64))),
   }),
   z.object({ node: text(256), ok: z.literal(false), error: text(1024) }),
 ]);
@@ -121,8 +125,10 @@ export class PeerServices {
       const outcome = keyring[order.kind](order.key);
       if (!outcome.ok) return { node, ok: false, error: outcome.error };
     }
-    const keys = keyring.list();
-    return { node, ok: true, keys, primary: keys[0] ?? '' };
+    const ofHosts = this.#options.hostKeys?.();
+    if (order.kind === 'remove') ofHosts?.remove(order.key);
+    const [keys, hostKeys] = [keyring.list(), ofHosts?.offered()];
+    return { node, ok: true, keys, primary: keys[0] ?? '', ...(hostKeys && { hostKeys }) };
   }
 
   async #serve({ service, body, pool, from }: Called): Promise<Uint8Array> {

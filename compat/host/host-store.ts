@@ -14,7 +14,7 @@ import { WriteScope } from '../../src/state/write-scope.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { openHostFile } from './host-file.ts';
 
-const metaNames = ['node-id', 'generation', 'secret', 'gateways'] as const;
+const metaNames = ['node-id', 'generation', 'secret', 'key-proofs', 'gateways'] as const;
 /** How often saving is tried again after it has failed. */
 const retryMs = 5000;
 

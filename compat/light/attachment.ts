@@ -37,6 +37,8 @@ export interface Attachment {
   /** When the agent's last two requests were read. */
   heardMs: readonly [earlier: number, last: number];
   peersSent?: Peers;
+  /** See `HostKeys.version`. */
+  keysSent?: string | undefined;
   readonly digest: string | undefined;
   /** Why the token lacked `node:write` when it was last checked. */
   tokenProblem: string | undefined;

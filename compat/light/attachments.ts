@@ -40,6 +40,7 @@ import { RecentEvents } from './recent-events.ts';
 import { failedHealth } from './stranded-hosts.ts';
 import { massFailureMsMax, SilentHosts } from './silent-hosts.ts';
 import type { Fitness } from './fitness.ts';
+import type { HostKeys } from './host-keys.ts';
 import { isSecretOf, publishedEntries, secretDigest } from './host-secret.ts';
 import { generationOf } from '../../src/state/catalog/own-node-version.ts';
 import {
@@ -74,6 +75,8 @@ export interface AttachmentsOptions {
    */
   readonly claimName?: (node: NodeValue) => Promise<boolean | undefined>;
   readonly peers: (isHostListener?: boolean) => Peers;
+  /** Left out: there is no listener for hosts. */
+  readonly hostKeys?: HostKeys | undefined;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
   /** An id that nobody can guess. */
@@ -195,6 +198,7 @@ export class Attachments {
     const eventsSent = this.#events.positionAt(ports.monoMs() - Math.min(missedMs, this.#memberForMs(node)));
     const problem =
       this.#options.problem() ??
+      (isHostListener ? this.#options.hostKeys?.problem(request) : undefined) ??
       (datacenter === this.#options.datacenter
         ? undefined
         : `this gateway is in datacenter ${JSON.stringify(this.#options.datacenter)}, the agent in ` +
@@ -540,7 +544,13 @@ export class Attachments {
     const known = attachment.isHostListener ? this.#listenerPeers : this.#peers;
     const peers = attachment.peersSent === known ? undefined : known;
     attachment.peersSent = known;
+    const hostKeys = attachment.isHostListener ? this.#options.hostKeys : undefined;
+    const version = hostKeys?.version;
+    const keyProofs =
+      attachment.keysSent === version ? undefined : hostKeys?.proofsFor(attachment.entries.node.node);
+    attachment.keysSent = version;
     const news = {
+      keyProofs,
       peers,
       hindrance: this.#fitness.hindrance,
       ...(this.#fitness.isMerelySlow && { isMerelySlow: true as const }),

@@ -10,6 +10,7 @@ import { listOf, mapOf } from '../wire/first-error.ts';
 import { hasMoreValues } from '../wire/json-size.ts';
 import type { AttachRequest, HeartbeatRequest, HostState, LeaveRequest } from './protocol.ts';
 import { outcomes, requestKinds, timeClassesMs } from '../wire/response-counts.ts';
+import { keyProofsMax } from './key-proofs.ts';
 
 // Hosts are not trusted: what one sends is replicated to all gateways and shown to all clients. Unknown fields are dropped.
 
@@ -84,6 +85,7 @@ const attach = z.object({
   state,
   missedMs: count,
   secret: z.optional(text),
+  keyProofs: z.optional(z.array(text).check(z.maxLength(keyProofsMax))),
   violatesTls: z.optional(z.boolean()),
   keepsNode: z.optional(z.boolean()),
   home: text.check(z.maxLength(128)),

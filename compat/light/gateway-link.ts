@@ -41,6 +41,8 @@ export interface Move {
 
 export interface GatewayLinkOptions {
   readonly gateways: GatewayList;
+  /** See `AttachRequest.keyProofs`. Those of a gateway are kept over restarts. */
+  readonly keyProofs?: { get(): readonly string[]; set(proofs: readonly string[]): void };
   /** See `AttachRequest.secret`. It is kept over restarts. */
   readonly secret?: { get(): string | undefined; set(secret: string): void };
   readonly datacenter: string;
@@ -376,6 +378,7 @@ export class GatewayLink {
         reconnect: reconnect && { ms: reconnect.ms, region: reconnect.region ?? gateways.home },
         home: gateways.home ?? '',
         secret: this.#options.secret && (this.#options.secret.get() ?? ''),
+        keyProofs: this.#options.keyProofs?.get(),
         ...attachFlags,
         violatesTls: this.#options.violatesTls,
         keepsNode: this.#options.keptNode?.isKept,
@@ -448,6 +451,7 @@ export class GatewayLink {
     this.#attached = answer;
     if (answer.hindrance === undefined) this.#servedMs = this.#options.ports.monoMs();
     if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
+    if (answer.keyProofs !== undefined) this.#options.keyProofs?.set(answer.keyProofs);
     if (answer.isConsulOff === true) this.#options.keptNode?.onConsulOff();
     if (answer.peers !== undefined) {
       const { home } = gateways;

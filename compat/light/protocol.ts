@@ -94,6 +94,8 @@ export interface Peers extends RegionPeers {
 export interface AttachRequest {
   /** From the last attachment, or ''. Left out: the agent keeps no secret, and gets none. */
   readonly secret?: string | undefined;
+  /** For the listener for hosts: see host-keys.ts. */
+  readonly keyProofs?: readonly string[] | undefined;
   readonly datacenter: string;
   readonly generation: number;
   /** Needs `node:write`. */
@@ -162,6 +164,8 @@ export type Answer =
       readonly secret?: string | undefined;
       /** Sent at the attachment, and after a change. */
       readonly peers?: Peers | undefined;
+      /** To be kept for later attachments. Sent at the attachment, and after a change. */
+      readonly keyProofs?: readonly string[] | undefined;
       /** Why the agent should look for another gateway. */
       readonly hindrance?: string | undefined;
       /** See `Fitness`. */

@@ -56,12 +56,15 @@ export type Services = Pick<
   | 'restore'
   | 'incident'
   | 'revocations'
+  | 'hostKeys'
 >;
 
 export interface Fleet extends RunningFleet {
   readonly services: PeerServices;
   /** Undefined where a pool is off. */
   readonly transports: Readonly<Record<Pool, GossipTransport | undefined>>;
+  /** Empty if gossip is not encrypted. */
+  readonly gossipKeys: () => readonly string[];
   serve(services: Services): void;
   /** As `OnlyCopy.problem`. */
   readonly leaveProblem: () => Promise<string | undefined>;
@@ -87,6 +90,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     // It waits for the start to end: "not found" would make the client give up its locks.
     renewSession: (id) => late?.renewSession(id) ?? served.then((all) => all.renewSession(id)),
     revocations: (body, from) => late?.revocations?.(body, from),
+    hostKeys: () => late?.hostKeys?.(),
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),
     incident: (body) => late?.incident?.(body),
@@ -252,6 +256,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
       late = given;
       onServed(given);
     },
+    gossipKeys: () => keyring?.list() ?? [],
     leaveProblem: () => onlyCopy.problem(running, (to, body, waitMs) => port.call(to, 'zone', body, waitMs)),
     close: async () => {
       stopSampling();

@@ -18,6 +18,7 @@ import { scheduler } from '../../src/runtime/scheduler.ts';
 import { coordinateOrigin } from '../../src/state/catalog/coordinates.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { NodeValue } from '../../src/state/values.ts';
+import type { HostKeys } from '../../compat/light/host-keys.ts';
 import { fleetProbes, knownGateways, regionPeers } from '../../compat/light/gateway-facts.ts';
 
 export interface LightAgentParts {
@@ -36,6 +37,7 @@ export interface LightAgentParts {
   /** What in a migration keeps this gateway from serving hosts. */
   readonly obstacle: () => string | undefined;
   readonly claimName: (node: NodeValue) => Promise<boolean | undefined>;
+  readonly hostKeys: HostKeys | undefined;
   readonly log: Logger;
 }
 
@@ -72,6 +74,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     eventsAtSource: () => interceptor.forwardsEvents?.() === true,
     isConsulOff: parts.isConsulOff,
     claimName: parts.claimName,
+    hostKeys: parts.hostKeys,
     responses: parts.responses,
     gateways: () => knownGateways(fleet),
     peers: (isHostListener) => regionPeers(fleet, isHostListener),

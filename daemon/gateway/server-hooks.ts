@@ -1,3 +1,4 @@
+import type { ConsulKeys } from '../../compat/light/key-proofs.ts';
 import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { LocalAgent } from '../../compat/agent/local-agent.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -31,6 +32,8 @@ export interface ServerHooks extends SwappedServer {
   readonly accessProblem: string | undefined;
   /** `acl.tokens.initial_management` of Consul's files. */
   readonly consulsInitialToken: string;
+  /** Reads Consul's keyring again at each call. */
+  consulKeys(): ConsulKeys;
   start(parts: ServerParts): Promise<void>;
   stop(): Promise<void>;
 }

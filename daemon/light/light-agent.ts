@@ -37,6 +37,7 @@ import { openLightHttp } from './light-http.ts';
 import { openLightMetrics } from '../../compat/host/light-metrics.ts';
 import { lightCluster, lightSelf } from '../../compat/host/light-self.ts';
 import { remoteAliases } from '../../compat/host/remote-aliases.ts';
+import { ownKeyProofs } from '../../compat/light/key-proofs.ts';
 import { GatewayList } from '../../compat/light/gateway-list.ts';
 import { LastRun } from '../../compat/agent/last-run.ts';
 import type { EventPlace } from '../../compat/events/user-event.ts';
@@ -112,6 +113,10 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
       kept: store.kept('gateways'),
     }),
     secret: store.kept('secret'),
+    keyProofs: {
+      get: () => ownKeyProofs(config, store.kept('key-proofs').get()?.split(' ') ?? []),
+      set: (proofs) => store.kept('key-proofs').set(proofs.join(' ')),
+    },
     datacenter: config.datacenter,
     calls: client,
     state: () => hostState(local.published(), (name) => tokens.get(name)),

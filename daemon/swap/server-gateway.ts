@@ -1,6 +1,7 @@
 import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
+import { consulKeys, type ConsulKeys } from '../../compat/light/key-proofs.ts';
 import { agentTokenNames } from '../../compat/acl/agent-tokens.ts';
 import { followsConsul, type SwapState } from '../../migration/ports/swapped-server.ts';
 import { AgentFileFollower } from '../../migration/swap/agent-file-follower.ts';
@@ -92,6 +93,10 @@ export class ServerGateway implements ServerHooks {
 
   get consulsInitialToken(): string {
     return this.#files.consul.fleetAcl.initialManagementToken;
+  }
+
+  consulKeys(): ConsulKeys {
+    return consulKeys(this.#files.consul);
   }
 
   /** Files that release 0.7 has written may be like that. Clients depend on the gateway, so it keeps running. */

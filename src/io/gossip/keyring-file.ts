@@ -71,7 +71,8 @@ function usable<T>(where: string, what: string, make: () => T): T {
 
 const keysForm = z.array(z.string());
 
-function readKeys(file: string): readonly string[] {
+/** @throws StartupError */
+export function readKeys(file: string): readonly string[] {
   let text: string;
   try {
     text = readFileSync(file, 'utf8');

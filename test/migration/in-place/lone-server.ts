@@ -19,6 +19,8 @@ export class LoneServer {
   address = '';
   /** Of the gateway. */
   output = '';
+  /** The command line of `grapevine`, for later commands and starts. */
+  program = gatewayCommand();
   readonly #token: string;
   #network: Site | undefined;
   #consul: ChildProcess | undefined;
@@ -53,7 +55,7 @@ export class LoneServer {
   }
 
   command(...args: readonly string[]): Promise<CommandResult> {
-    const [program, ...first] = gatewayCommand();
+    const [program, ...first] = this.program;
     const env = { CONSUL_HTTP_ADDR: this.url, CONSUL_HTTP_TOKEN: this.#token };
     return runCommand(program, [...first, ...args], { cwd: this.directory, env });
   }
@@ -92,7 +94,7 @@ export class LoneServer {
   async restartGateway(hcl = ''): Promise<void> {
     await end(this.#gateway);
     appendFileSync(join(this.directory, ownFile), hcl);
-    const [program, ...first] = gatewayCommand();
+    const [program, ...first] = this.program;
     this.output = '';
     const gateway = (this.#gateway = this.#start(program, [...first, ...swap]));
     for (const stream of [gateway.stdout, gateway.stderr])
