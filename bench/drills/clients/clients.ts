@@ -5,10 +5,10 @@ import { until } from '../../../test/support/until.ts';
 import { Counter } from './counter.ts';
 import { Discovery } from './discovery.ts';
 import { holdAsGo } from './go-holders.ts';
-import { History } from './history.ts';
 import { Ledger } from './ledger.ts';
 import { holdLock } from './locks.ts';
 import { type Member, Observations, type Place } from './observations.ts';
+import { SharedKeys } from './shared-keys.ts';
 
 /** Further hosts only run their service. */
 const hostsWithClients = 4;
@@ -27,7 +27,7 @@ export interface Pace {
   /** Of each writer. */
   readonly writeEveryMs: number;
   readonly readsPerWrite: number;
-  /** Of the clients whose history Porcupine checks. */
+  /** Of the clients that share keys. */
   readonly thinkMs: number;
 }
 
@@ -41,7 +41,7 @@ export class Clients {
   readonly #balancers: readonly Place[];
   readonly #places = new Map<Member, Place>();
   readonly #counter = new Counter(this.seen);
-  readonly history: History;
+  readonly shared: SharedKeys;
   #isRestored = false;
 
   constructor(users: Users, pace: Pace) {
@@ -49,13 +49,10 @@ export class Clients {
     [this.#users, this.#pace] = [users, pace];
     this.ledger = new Ledger(this.seen, pace.writeEveryMs, pace.readsPerWrite);
     this.discovery = new Discovery(this.seen, hosts);
-    this.history = new History(
-      this.seen,
-      () =>
-        (servers.length > 0 ? servers : hosts)
-          .filter(isInEu)
-          .map((machine) => ({ ...this.placeOf(machine), client: machine.api })),
-      1,
+    this.shared = new SharedKeys(this.seen, () =>
+      [...servers, ...hosts.slice(0, hostsWithClients)]
+        .filter(isInEu)
+        .map((machine) => this.placeOf(machine)),
     );
     this.#balancers =
       balancerUrl === undefined
@@ -100,13 +97,7 @@ export class Clients {
     await Promise.all([
       ...hosts.map((place) => holdLock(this.seen, place, rivalOf(place))),
       ...balancers.map((place) => holdLock(this.seen, place, first)),
-      ...['a', 'b', 'c'].map(async (name) => {
-        const { ID } = await first.client.json<{ ID: string }>('/v1/session/create', {
-          Checks: [],
-          NodeChecks: [],
-        });
-        this.history.addClient(name, ID, this.#pace.thinkMs);
-      }),
+      this.shared.start(first, this.#pace.thinkMs),
     ]);
     await this.untilServed(60_000);
     this.seen.failures.length = 0;
@@ -122,6 +113,7 @@ export class Clients {
   /** For a drill that restores a backup: see `Ledger.mark`. Keys that are overwritten go back in time, and are not judged. */
   beforeBackup(): () => void {
     this.#isRestored = true;
+    this.shared.stop();
     return this.ledger.mark();
   }
 
@@ -132,7 +124,7 @@ export class Clients {
     await this.#counter
       .check(this.#balancers[0] ?? this.placeOf(must(servers[0])))
       .catch((error: unknown) => this.seen.wrong.push(String(error)));
-    return this.history.check(checker);
+    return this.shared.history.check(checker);
   }
 
   /** Notes each acknowledged write of the ledger that a server lacks. */

@@ -40,12 +40,9 @@ export class History {
   indexesMayChange = false;
   readonly #seen: Observations;
   readonly #places: () => readonly Place[];
-  /** The other reads are default reads. */
-  readonly #consistentShare: number;
   readonly #recorder = new Recorder<Call, Result>();
 
-  constructor(seen: Observations, places: () => readonly Place[], consistentShare: number) {
-    this.#consistentShare = consistentShare;
+  constructor(seen: Observations, places: () => readonly Place[]) {
     this.#seen = seen;
     this.#places = places;
   }
@@ -64,7 +61,7 @@ export class History {
       else if (kind !== 'cas')
         await this.#write(anywhere(), key, { kind, value, session }, `?${kind}=${session}`);
       // A read at once after the write is the likeliest to be stale.
-      const read = await this.#read(anywhere(), key, rng.chance(this.#consistentShare));
+      const read = await this.#read(anywhere(), key, rng.chance(0.25));
       // As behind a load balancer, the index may be another server's.
       if (kind === 'cas' && read !== undefined)
         await this.#write(anywhere(), key, { kind, value, expected: read.value }, `?cas=${read.index}`);

@@ -20,12 +20,13 @@ export class SharedKeys {
   readonly #places: () => readonly Place[];
   /** How many rounds each program has completed. */
   readonly #rounds: number[] = [];
+  #isStopped = false;
 
   /** `places`: all in eu. */
   constructor(seen: Observations, places: () => readonly Place[]) {
     this.#seen = seen;
     this.#places = places;
-    this.history = new History(seen, places, 0.25);
+    this.history = new History(seen, places);
   }
 
   /** All sessions belong to the node of `home`. They have neither TTL nor checks, so that no fault ends them. */
@@ -49,6 +50,11 @@ export class SharedKeys {
     return until(() => this.#rounds.every((rounds, at) => rounds >= must(goals[at])));
   }
 
+  /** Ends the programs before a backup is restored, which takes their keys back in time. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
   get #pairs(): readonly (readonly [Place, Place])[] {
     const places = this.#places();
     return places.flatMap((first) =>
@@ -62,6 +68,7 @@ export class SharedKeys {
     const at = this.#rounds.push(0) - 1;
     let turn = at;
     this.#seen.repeat(pauseMs, async () => {
+      if (this.#isStopped) return;
       const pairs = this.#pairs;
       if (await program.round(...must(pairs[turn++ % pairs.length])))
         this.#rounds[at] = must(this.#rounds[at]) + 1;

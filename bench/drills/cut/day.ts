@@ -105,7 +105,7 @@ export class Day {
     const [before, startMs] = [{ ...seen.sent }, performance.now()];
     operator.report(`--- ${step.name}: ${step.claim}.`);
     const losses = step.mayLose?.(form) ?? {};
-    clients.history.indexesMayChange = losses.indexes === true;
+    clients.shared.history.indexesMayChange = losses.indexes === true;
     await step.run(this);
     if (seen.signal.aborted) return undefined;
     await clients.untilServed(60_000);

@@ -1,9 +1,12 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { Counter } from '../../../bench/drills/clients/counter.ts';
 import { Discovery } from '../../../bench/drills/clients/discovery.ts';
+import { buildChecker } from '../../../bench/drills/clients/history.ts';
 import { Ledger } from '../../../bench/drills/clients/ledger.ts';
 import { holdLock } from '../../../bench/drills/clients/locks.ts';
 import { counted, Observations, type Place } from '../../../bench/drills/clients/observations.ts';
+import { SharedKeys } from '../../../bench/drills/clients/shared-keys.ts';
+import { Watched } from '../../../bench/drills/clients/watched.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { consulBinary } from '../../support/real-consul.ts';
@@ -27,10 +30,12 @@ export class ConsulLock {
 /**
  * The clients of the drills, started at a Consul that is about to be migrated. A leader and its standby use the agents of the
  * first two hosts. Behind the balancer are a lock with its contender, a writer that reads its own writes, and a counter in each zone.
+ * The hosts and the balancer share further keys and locks.
  */
 export class DayClients {
   readonly seen = new Observations();
   readonly balancer: Place;
+  readonly shared = new SharedKeys(this.seen, () => [this.balancer, ...this.#hosts]);
   readonly #hosts: readonly Place[];
   readonly #ledger = new Ledger(this.seen);
   readonly #discovery: Discovery;
@@ -51,6 +56,7 @@ export class DayClients {
     for (const counter of this.#counters) counter.addClient(balancer);
     this.#ledger.addWriter(balancer, 'eu');
     for (const place of [balancer, ...this.#hosts]) this.#discovery.addWatcher(place);
+    await this.shared.start(must(this.#hosts[0]), 300);
     await holdLock(seen, balancer, balancer);
     await holdLock(seen, must(this.#hosts[0]), must(this.#hosts[1]));
   }
@@ -65,16 +71,22 @@ export class DayClients {
   /** Lets every client work for some rounds. Returns what they have noticed so far, and the refusals of each counter since the last call. */
   async noticed(): Promise<{ readonly harm: readonly string[]; readonly refused: readonly string[][] }> {
     const goals = this.#counters.map(({ value }) => value + 4);
+    await this.shared.untilRounds(2);
     await until(() => this.#counters.every(({ value }, i) => value >= must(goals[i])));
     await until(() => this.#discovery.showsAllPassing);
     const refused = this.#counters.map((counter) => counter.refused.splice(0));
     return { harm: this.#harm(), refused };
   }
 
+  replaceLargeList(): Promise<boolean> {
+    return Watched.replaceLargeList(this.seen, this.balancer, must(this.#hosts[0]));
+  }
+
   /** Stops the clients. Returns what they have noticed, and the acknowledged writes that a server lacks. */
   async audit(servers: readonly Machine[]): Promise<readonly string[]> {
     await this.seen.stop();
     for (const counter of this.#counters) await counter.check(this.balancer);
+    await this.shared.history.check(buildChecker(must(servers[0]).directory));
     // A consistent read brings the server's copy up to date.
     for (const { api } of servers) await api.keys('eu/ledger/', 'recurse&consistent');
     const missing = await Promise.all(servers.map((server) => this.#ledger.missingAt(server, 'eu')));

@@ -125,6 +125,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     expect(await type('migrate', 'run', '-to=local-reads')).toContain(
       'keys below "us/": shadow -> local-reads',
     );
+    // One host is swapped, and the other one still uses Consul.
+    await clients.shared.untilRounds();
     await after('local-reads');
     // The counter below us/ is read with ?consistent, which Consul serves.
     const readBelowUs = async (): Promise<void> => {
@@ -179,12 +181,14 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
     // The rollback waits for the leader of the group us, which restarts meanwhile.
     expect(fleet.servers.map(({ process }) => process.pid)).toEqual(pids);
     const usLeader = await leaderOf(fleet, 'us');
+    clients.shared.history.indexesMayChange = true;
     await usLeader.kill();
     await Promise.all([
       type('migrate', 'run', '-to=local-reads'),
       delay(2000).then(() => usLeader.restart()),
     ]);
     await after('the rollback', 1);
+    clients.shared.history.indexesMayChange = false;
 
     await cutOver();
     await after('the second cutover');
@@ -203,6 +207,7 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
       /of [\d,]+ writes since .* would stay in their region/,
     );
     expect(await fleet.run(['zone', 'list'])).not.toContain('_gw/rehearsal');
+    expect(await clients.replaceLargeList()).toBe(true);
     await after('Consul is off');
     await until(() => consul.hosts.every(({ dataDir }) => placeholdersIn(dataDir).length === 0), 120_000);
     await after('the end of the placeholders');
