@@ -3,6 +3,7 @@ import { until } from '../../../test/support/until.ts';
 import { History } from './history.ts';
 import { LockedCounter } from './locked-counter.ts';
 import type { Observations, Place } from './observations.ts';
+import { Queue } from './queue.ts';
 import { replacedList, singleKey, Watched } from './watched.ts';
 
 interface Program {
@@ -39,6 +40,7 @@ export class SharedKeys {
       new LockedCounter(seen, [await session(), await session()]),
       new Watched(seen, singleKey),
       new Watched(seen, replacedList),
+      new Queue(seen),
     ];
     for (const program of programs) this.#repeat(program, 4 * thinkMs);
     await this.untilRounds(1);
