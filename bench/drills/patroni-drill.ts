@@ -10,7 +10,7 @@ interface Node extends Contender {
   readonly server: Machine;
 }
 
-/** Longer than a server takes to count its group as failed, and to serve reads from its copy. */
+/** Longer than a server takes to count its group as failed. It must refuse Patroni's reads even then. */
 const cutMs = 60_000;
 
 /** Undefined while its PostgreSQL does not run. */

@@ -80,10 +80,12 @@ async function perform(drill: Drill): Promise<Outcome> {
   // In a migration the writers send a quarter of their writes, because Consul and the gateways both store each write.
   const slower = drill.phase === undefined ? 1 : 4;
   const clients = new Clients(
-    { servers: fleet.servers, hosts, balancerUrl: fleet.balancer.url, token: fleet.tokens.app },
+    { servers: fleet.servers, hosts, balancerUrl: fleet.balancer.url, tokens: fleet.tokens },
     { writeEveryMs: 250 * slower, readsPerWrite: 0.25, thinkMs: 200 * slower },
   );
   const { seen, ledger, discovery } = clients;
+  // The last release has stale default reads. The drills that begin with it resume these clients after the upgrade.
+  if (drill.fleet?.program !== undefined) clients.shared.pause();
   await clients.start().catch((cause: unknown) => {
     console.log(counted(seen.failures));
     throw new Error('the clients were not served before the fault', { cause });

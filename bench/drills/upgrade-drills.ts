@@ -2,7 +2,7 @@ import { must } from '../../src/kernel/assert.ts';
 import { gatewayCommand } from '../../test/support/gateway-process.ts';
 import type { Machine } from '../../test/support/reference/machine.ts';
 import { releasedProgram } from '../../test/support/released.ts';
-import { type Drill, log } from './drill.ts';
+import { type Drill, log, type Scene } from './drill.ts';
 import { inTurn } from './server-drills.ts';
 
 const ofLastRelease = { isOfOneMachine: false, hasNoConsulRow: true, fleet: { program: releasedProgram } };
@@ -16,12 +16,18 @@ async function upgrade(machine: Machine): Promise<void> {
   await machine.restart();
 }
 
+async function upgradeServers(scene: Scene): Promise<void> {
+  await inTurn(scene, scene.fleet.servers, upgrade);
+  scene.clients.shared.resume();
+  await scene.clients.shared.untilRounds(2);
+}
+
 export const upgradeDrills: readonly Drill[] = [
   {
     // The hosts stay on the last release.
     ...ofLastRelease,
     name: 'all-upgraded',
-    run: (scene) => inTurn(scene, scene.fleet.servers, upgrade),
+    run: upgradeServers,
   },
   {
     // One host is upgraded too, and the others go through the cutover with the last release.
@@ -31,7 +37,7 @@ export const upgradeDrills: readonly Drill[] = [
     keepsNodes: true,
     async run(scene) {
       const { fleet, hosts } = scene;
-      await inTurn(scene, fleet.servers, upgrade);
+      await upgradeServers(scene);
       scene.harm(must(hosts[2]));
       await upgrade(must(hosts[2]));
       await fleet.run(['migrate', 'report', '-restart', '-reason=upgraded']);

@@ -1,8 +1,12 @@
-/**
- * Whether a diff is worse only because responses were slower. All machines of a site share this machine's cores, so the swap of a
- * host delays the servers, and the diff rightly says so. Whether it does depends on the speed of the cores, which no test asserts.
- */
-export function isOnlyDelayed(printed: string): boolean {
+/** All machines of a site share this machine's cores, so the swap of a host delays the servers. No test asserts the speed of the cores. */
+const delay = / took [\d.]+ m?s or longer, /;
+
+/** The judge uses each token once more after it has revoked it. A newly swapped host has no earlier refusals to compare those with. */
+export const refusalOfRevokedToken =
+  /: [\d,]+ of [\d,]+ reads of keys got 403\. Before: no such request\..*, key revoked\/secret\b/;
+
+/** Whether a diff is worse only by what the day itself causes, and the diff rightly names. */
+export function isCausedByTheDay(printed: string): boolean {
   const worse = printed.match(/^ +WORSE .*/gm) ?? [];
-  return worse.length > 0 && worse.every((line) => / took [\d.]+ m?s or longer, /.test(line));
+  return worse.length > 0 && worse.every((line) => delay.test(line) || refusalOfRevokedToken.test(line));
 }

@@ -5,7 +5,7 @@ import { Rng } from '../sim/lib/rng.ts';
 import { patientFlags } from '../support/patience.ts';
 import { seed } from '../support/seed.ts';
 import { shortenBypassWindow } from '../support/short-waits.ts';
-import { isOnlyDelayed } from './diff-verdict.ts';
+import { isCausedByTheDay } from './diff-verdict.ts';
 import type { Machine, Site } from './site.ts';
 import { Terminal } from './terminal.ts';
 
@@ -94,8 +94,8 @@ export class Operator {
       said += stdout;
       writeFileSync(join(site.logs, `${line.replaceAll(/\W+/g, '-')}.log`), said);
       // The diff is the script's last step.
-      if (stdout.includes('Stopped: the diff has found') && isOnlyDelayed(stdout))
-        this.report(`The operator accepts the delays: ${/^WORSE: .*/m.exec(stdout)?.[0]}`);
+      if (stdout.includes('Stopped: the diff has found') && isCausedByTheDay(stdout))
+        this.report(`The operator accepts this: ${/^WORSE: .*/m.exec(stdout)?.[0]}`);
       else assert.ok(ended.code === code && stdout.includes(end), `"${line}" has printed:\n${said}`);
     };
     if (down !== undefined) {

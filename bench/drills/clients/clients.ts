@@ -7,7 +7,7 @@ import { Discovery } from './discovery.ts';
 import { holdAsGo } from './go-holders.ts';
 import { Ledger } from './ledger.ts';
 import { holdLock } from './locks.ts';
-import { type Member, Observations, type Place } from './observations.ts';
+import { type Member, Observations, type Place, placeAt } from './observations.ts';
 import { SharedKeys } from './shared-keys.ts';
 
 /** Further hosts only run their service. */
@@ -19,8 +19,10 @@ interface Users {
   /** The machines that have clients. A drill may replace servers meanwhile. */
   readonly servers: readonly Member[];
   readonly hosts: readonly Member[];
+  /** Further machines, which have only the clients that share keys. The list may grow. */
+  readonly others?: readonly Member[];
   readonly balancerUrl?: string;
-  readonly token: string;
+  readonly tokens: Readonly<Record<'app' | 'root', string>>;
 }
 
 export interface Pace {
@@ -45,12 +47,12 @@ export class Clients {
   #isRestored = false;
 
   constructor(users: Users, pace: Pace) {
-    const { servers, hosts, balancerUrl, token } = users;
+    const { servers, hosts, others = [], balancerUrl, tokens } = users;
     [this.#users, this.#pace] = [users, pace];
     this.ledger = new Ledger(this.seen, pace.writeEveryMs, pace.readsPerWrite);
     this.discovery = new Discovery(this.seen, hosts);
     this.shared = new SharedKeys(this.seen, () =>
-      [...servers, ...hosts.slice(0, hostsWithClients)]
+      [...servers, ...hosts.slice(0, hostsWithClients), ...others]
         .filter(isInEu)
         .map((machine) => this.placeOf(machine)),
     );
@@ -62,20 +64,13 @@ export class Clients {
               name: 'balancer',
               kind: 'balancer',
               region: 'eu',
-              client: new FleetClient(balancerUrl, { token }),
+              client: new FleetClient(balancerUrl, { token: tokens.app }),
             },
           ];
   }
 
   placeOf(machine: Member): Place {
-    const { name, region, isServer } = machine;
-    const place = this.#places.get(machine) ?? {
-      name,
-      region,
-      machine,
-      kind: isServer ? 'server' : 'host',
-      client: machine.client(this.#users.token),
-    };
+    const place = this.#places.get(machine) ?? placeAt(machine, this.#users.tokens.app);
     this.#places.set(machine, place);
     return place;
   }
@@ -97,7 +92,7 @@ export class Clients {
     await Promise.all([
       ...hosts.map((place) => holdLock(this.seen, place, rivalOf(place))),
       ...balancers.map((place) => holdLock(this.seen, place, first)),
-      this.shared.start(first, this.#pace.thinkMs),
+      this.shared.start(first, this.#pace.thinkMs, this.#users.tokens.root),
     ]);
     await this.untilServed(60_000);
     this.seen.failures.length = 0;
@@ -113,7 +108,7 @@ export class Clients {
   /** For a drill that restores a backup: see `Ledger.mark`. Keys that are overwritten go back in time, and are not judged. */
   beforeBackup(): () => void {
     this.#isRestored = true;
-    this.shared.stop();
+    this.shared.pause();
     return this.ledger.mark();
   }
 

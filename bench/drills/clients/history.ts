@@ -40,9 +40,11 @@ export class History {
   indexesMayChange = false;
   readonly #seen: Observations;
   readonly #places: () => readonly Place[];
+  readonly #readsByDefault: () => boolean;
   readonly #recorder = new Recorder<Call, Result>();
 
-  constructor(seen: Observations, places: () => readonly Place[]) {
+  constructor(seen: Observations, places: () => readonly Place[], readsByDefault: () => boolean) {
+    this.#readsByDefault = readsByDefault;
     this.#seen = seen;
     this.#places = places;
   }
@@ -61,7 +63,7 @@ export class History {
       else if (kind !== 'cas')
         await this.#write(anywhere(), key, { kind, value, session }, `?${kind}=${session}`);
       // A read at once after the write is the likeliest to be stale.
-      const read = await this.#read(anywhere(), key, rng.chance(0.25));
+      const read = await this.#read(anywhere(), key, rng.chance(0.25) || !this.#readsByDefault());
       // As behind a load balancer, the index may be another server's.
       if (kind === 'cas' && read !== undefined)
         await this.#write(anywhere(), key, { kind, value, expected: read.value }, `?cas=${read.index}`);

@@ -1,28 +1,30 @@
-import { setTimeout as sleep } from 'node:timers/promises';
-import type { Observations, Place } from './observations.ts';
+import type { AnyPlace, Observations } from './observations.ts';
 
 /** Two jobs contend for a lock, and under it add 1 to a key with a plain read and a plain write. */
 export class LockedCounter {
   readonly #seen: Observations;
+  readonly #prefix: string;
   readonly #sessions: readonly [string, string];
   /** A write without a response may take effect at any later time, so the jobs then take new keys. */
   #generation = 0;
   #value = 0;
 
   /** No fault may end the sessions. */
-  constructor(seen: Observations, sessions: readonly [string, string]) {
+  constructor(seen: Observations, prefix: string, sessions: readonly [string, string]) {
     this.#seen = seen;
+    this.#prefix = prefix;
     this.#sessions = sessions;
   }
 
   /** Runs one job at each place. Returns whether all their requests got a response. */
-  async round(first: Place, second: Place): Promise<boolean> {
+  async round(first: AnyPlace, second: AnyPlace): Promise<boolean> {
     const seen = this.#seen;
-    const [key, lock] = [`eu/invoices/${this.#generation}/number`, `eu/invoices/${this.#generation}/lock`];
+    const folder = `${this.#prefix}invoices/${this.#generation}`;
+    const [key, lock] = [`${folder}/number`, `${folder}/lock`];
     let isHeld = false;
     let hasFailed = false;
-    const job = async (place: Place, session: string): Promise<boolean> => {
-      for (; ; await sleep(50)) {
+    const job = async (place: AnyPlace, session: string): Promise<boolean> => {
+      for (; ; await seen.sleep(50)) {
         const isGranted = await seen.write(place, 'PUT', `kv/${lock}?acquire=${session}`);
         if (isGranted === undefined || hasFailed || seen.signal.aborted) return false;
         if (isGranted) break;

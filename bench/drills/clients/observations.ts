@@ -1,4 +1,4 @@
-import { setTimeout as sleep } from 'node:timers/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import type { FleetAnswer, FleetClient } from '../../../test/support/fleet-client.ts';
 import type { Region } from '../../../test/support/reference/machine.ts';
 
@@ -15,16 +15,24 @@ export interface Member {
 }
 
 /** Where a client sends its requests: to a server, to its host's agent, or to the balancer. */
-export interface Place {
+export interface Place<Client = FleetClient> {
   readonly name: string;
   readonly kind: 'server' | 'host' | 'balancer';
   readonly region: Region;
   readonly machine?: Member;
-  readonly client: FleetClient;
+  readonly client: Client;
 }
 
+export function placeAt(machine: Member, token: string): Place {
+  const { name, region, isServer } = machine;
+  return { name, region, machine, kind: isServer ? 'server' : 'host', client: machine.client(token) };
+}
+
+/** A place that may also be in the simulator. */
+export type AnyPlace = Place<Pick<FleetClient, 'ask'>>;
+
 export interface Failure {
-  readonly place: Place;
+  readonly place: AnyPlace;
   readonly why: string;
   /** By the wall clock, as in the machines' logs. */
   readonly beganMs: number;
@@ -53,6 +61,7 @@ const timeoutMs = 10_000;
 
 /** What all clients of one drill share: the time that they run, and what they noticed. */
 export class Observations {
+  readonly sleep: (ms: number) => Promise<void>;
   /** The machines that the drill has harmed. Their own clients may fail, but must not get wrong responses. */
   readonly harmed = new Set<Member>();
   /** What `ask` has sent. */
@@ -68,17 +77,28 @@ export class Observations {
   readonly #over = new AbortController();
   readonly #running = new Set<Promise<void>>();
 
+  /** The simulator passes its own `sleep`. */
+  constructor(sleep: (ms: number) => Promise<void> = delay) {
+    this.sleep = sleep;
+  }
+
   /** It aborts when the clients are to stop. */
   get signal(): AbortSignal {
     return this.#over.signal;
   }
 
-  isHealthy({ machine }: Place): boolean {
+  isHealthy({ machine }: AnyPlace): boolean {
     return machine === undefined || !this.harmed.has(machine);
   }
 
-  /** Sends one request, and never repeats it. Returns undefined if it failed. */
-  async ask(place: Place, method: string, path: string, body?: string): Promise<FleetAnswer | undefined> {
+  /** Sends one request, and never repeats it. Returns undefined if it failed. 200, 404 and the statuses in `expected` are no failures. */
+  async ask(
+    place: AnyPlace,
+    method: string,
+    path: string,
+    body?: string,
+    expected: readonly number[] = [],
+  ): Promise<FleetAnswer | undefined> {
     const beganMs = Date.now();
     this.sent.requests += 1;
     this.sent.writes += Number(method !== 'GET');
@@ -87,7 +107,7 @@ export class Observations {
     try {
       const signal = AbortSignal.timeout(waitMs + timeoutMs);
       const response = await place.client.ask(method, `/v1/${path}`, body, signal);
-      if (response.status === 200 || response.status === 404) return response;
+      if ([200, 404, ...expected].includes(response.status)) return response;
       if (response.status === 409 && response.text.includes('index is stale')) return response;
       this.failed(place, `${response.status} ${response.text.slice(0, 120)}`, beganMs);
     } catch (error) {
@@ -103,13 +123,13 @@ export class Observations {
   }
 
   /** Returns whether a write was applied, or undefined if that is not known. */
-  async write(place: Place, method: string, path: string, body = ''): Promise<boolean | undefined> {
+  async write(place: AnyPlace, method: string, path: string, body = ''): Promise<boolean | undefined> {
     const response = await this.ask(place, method, path, body);
     return response && response.status === 200 && response.text.trim() !== 'false';
   }
 
   /** Notes a default read that lacked something which an earlier response had shown or acknowledged. */
-  missed(place: Place, what: string): void {
+  missed(place: AnyPlace, what: string): void {
     this.wrong.push(`${place.name} missed ${what} at ${new Date().toISOString()}`);
   }
 
@@ -128,7 +148,7 @@ export class Observations {
     return this.#elections.some((moment) => Math.abs(ms - moment) < 1000);
   }
 
-  failed(place: Place, why: string, beganMs = Date.now()): void {
+  failed(place: AnyPlace, why: string, beganMs = Date.now()): void {
     if (this.isHealthy(place)) this.failures.push({ place, why: why.trim(), beganMs, endedMs: Date.now() });
   }
 
@@ -143,7 +163,7 @@ export class Observations {
     const loop = async (): Promise<void> => {
       while (!this.signal.aborted) {
         await round();
-        await sleep(pauseMs);
+        await this.sleep(pauseMs);
       }
     };
     this.track(loop());

@@ -1,6 +1,5 @@
-import type { Observations, Place } from './observations.ts';
+import type { AnyPlace, Observations } from './observations.ts';
 
-const folder = 'eu/queue/';
 /** The first jobs are never taken, so that they wait through every step of a migration. */
 const waitingJobs = 4;
 const jobsMax = 10;
@@ -8,18 +7,20 @@ const jobsMax = 10;
 /** A queue that keeps its jobs as keys, and orders them by `CreateIndex`. */
 export class Queue {
   readonly #seen: Observations;
+  readonly #folder: string;
   /** The jobs whose creation was acknowledged, oldest first. */
   readonly #jobs: string[] = [];
   /** Names fall, so that the order of the keys is never the right one. */
   #name = 999_999;
 
-  constructor(seen: Observations) {
+  constructor(seen: Observations, folder: string) {
     this.#seen = seen;
+    this.#folder = folder;
   }
 
   /** Adds a job at one place, and lists the queue and takes a job at the other. Returns whether all requests got a response. */
-  async round(producer: Place, consumer: Place): Promise<boolean> {
-    const [seen, jobs] = [this.#seen, this.#jobs];
+  async round(producer: AnyPlace, consumer: AnyPlace): Promise<boolean> {
+    const [seen, folder, jobs] = [this.#seen, this.#folder, this.#jobs];
     do {
       const job = `${folder}${this.#name--}`;
       if ((await seen.write(producer, 'PUT', `kv/${job}`, 'job')) !== true) return false;

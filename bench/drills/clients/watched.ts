@@ -1,9 +1,8 @@
 import { batchesOf } from '../../../src/kernel/batches.ts';
-import type { Observations, Place } from './observations.ts';
+import type { AnyPlace, Observations } from './observations.ts';
 
 /** Data that is always written as a whole, and never gets the same state twice. */
 interface Shape {
-  readonly name: string;
   /** The path and query that read it. */
   read(name: string): string;
   /** The state in the body of that read. Absent data is the empty text. */
@@ -13,7 +12,6 @@ interface Shape {
 }
 
 export const singleKey: Shape = {
-  name: 'eu/setting',
   read: (name) => `kv/${name}?raw`,
   stateIn: (body) => body,
   change: (name, n) => ({ path: `kv/${name}`, body: String(n), state: String(n) }),
@@ -23,7 +21,6 @@ const set = (Key: string): object => ({ KV: { Verb: 'set', Key, Value: 'eA==' } 
 
 /** A folder that each transaction deletes and fills with other keys. */
 export const replacedList: Shape = {
-  name: 'eu/routes',
   read: (name) => `kv/${name}/?keys`,
   stateIn: (body) => (JSON.parse(body || '[]') as string[]).join(),
   change(name, n) {
@@ -39,6 +36,7 @@ export const replacedList: Shape = {
  */
 export class Watched {
   readonly #seen: Observations;
+  readonly #prefix: string;
   readonly #shape: Shape;
   /** A write without a response may take effect at any later time, so the data then gets a new name. */
   #generation = 0;
@@ -46,14 +44,15 @@ export class Watched {
   /** The position in `#states` of the newest state that a client knows of. */
   #known = 0;
 
-  constructor(seen: Observations, shape: Shape) {
+  constructor(seen: Observations, prefix: string, shape: Shape) {
     this.#seen = seen;
+    this.#prefix = prefix;
     this.#shape = shape;
   }
 
   /** Replaces a folder that is too large for a server to delete in one step. Returns whether all requests got a response. */
-  static async replaceLargeList(seen: Observations, writer: Place, reader: Place): Promise<boolean> {
-    const list = new Watched(seen, { ...replacedList, name: 'eu/large' });
+  static async replaceLargeList(seen: Observations, writer: AnyPlace, reader: AnyPlace): Promise<boolean> {
+    const list = new Watched(seen, 'eu/large', replacedList);
     const keys = Array.from({ length: 3000 }, (_, n) => `${list.#name}/old-${1000 + n}`);
     for (const some of batchesOf(keys, 60))
       if ((await seen.write(writer, 'PUT', 'txn', JSON.stringify(some.map(set)))) !== true) return false;
@@ -62,11 +61,11 @@ export class Watched {
   }
 
   get #name(): string {
-    return `${this.#shape.name}/${this.#generation}`;
+    return `${this.#prefix}/${this.#generation}`;
   }
 
   /** Returns whether all requests got a response. */
-  async round(writer: Place, reader: Place): Promise<boolean> {
+  async round(writer: AnyPlace, reader: AnyPlace): Promise<boolean> {
     const first = await this.#read(reader);
     if (first === undefined) return false;
     const next = this.#states.length;
@@ -92,7 +91,7 @@ export class Watched {
     return results.every(Boolean);
   }
 
-  async #read(place: Place, after?: number): Promise<{ position: number; index: number } | undefined> {
+  async #read(place: AnyPlace, after?: number): Promise<{ position: number; index: number } | undefined> {
     const known = this.#known;
     const [kind, query] = after === undefined ? ['read', ''] : ['watch', `&index=${after}&wait=2s`];
     const response = await this.#seen.ask(place, 'GET', this.#shape.read(this.#name) + query);

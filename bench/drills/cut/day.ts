@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '../../../src/kernel/assert.ts';
 import { Operator } from '../../../test/site/operator.ts';
 import { Site, type Machine } from '../../../test/site/site.ts';
@@ -226,8 +227,9 @@ export class Day {
     const web = { Name: 'web', Port: 80, Check: { TTL: '24h', Status: 'passing' } };
     for (const host of hosts) await site.ask(host, 'PUT /v1/agent/service/register', web);
     const writeEveryMs = (1000 * (servers.length + hosts.length)) / form.writesPerSecond;
+    const others: Machine[] = [];
     this.clients = new Clients(
-      { servers, hosts, token: site.tokens.app },
+      { servers, hosts, others, tokens: site.tokens },
       { writeEveryMs, readsPerWrite: 3.5, thinkMs: 400 },
     );
     const { seen } = this.clients;
@@ -240,5 +242,15 @@ export class Day {
         counts.set(name, (counts.get(name) ?? 0) + 1);
       });
     await this.clients.start();
+    if (!form.isInPlace)
+      for (const gateway of this.gateways.eu) seen.track(this.#addOnceReady(gateway, others));
+  }
+
+  /** A new gateway gets clients once it is ready. They share keys with a host that is not swapped yet. */
+  async #addOnceReady(gateway: Machine, machines: Machine[]): Promise<void> {
+    const isReady = async (): Promise<boolean> =>
+      (await gateway.api.get('/v1/grapevine/ready').catch(() => undefined))?.status === 200;
+    while (!this.clients.seen.signal.aborted && !(await isReady())) await delay(500);
+    machines.push(gateway);
   }
 }

@@ -1,10 +1,14 @@
 import assert from 'node:assert/strict';
 import { Resolver } from 'node:dns/promises';
-import { existsSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { must } from '../../../src/kernel/assert.ts';
 import { MachineClients } from '../../../test/migration/in-place/machine-clients.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import type { Machine, Site } from '../../../test/site/site.ts';
+import { Observations, placeAt, type Place } from '../clients/observations.ts';
+import { SharedKeys } from '../clients/shared-keys.ts';
+import { electionsIn } from './losses.ts';
 
 export const datacenters = ['dc1', 'dc2', 'dc3'];
 
@@ -19,17 +23,24 @@ interface Token {
 
 /**
  * What uses a federation. Each machine has a writer and a lock. Each datacenter has the service `only-NAME`, and the prepared query
- * `next`, which fails over to the next datacenter.
+ * `next`, which fails over to the next datacenter. The machines of dc1 also have the clients that share keys. Requests may fail, but
+ * must not get wrong responses.
  */
 export class FederationClients {
   readonly #site: Site;
   readonly #local: readonly (readonly [Machine, MachineClients])[];
   readonly #crossed: (readonly [key: string, datacenter: string])[] = [];
   readonly #revoked: string[] = [];
+  readonly #seen = new Observations();
+  readonly #places: readonly Place[];
+  readonly #shared = new SharedKeys(this.#seen, () => this.#places);
 
   constructor(site: Site) {
     this.#site = site;
     this.#local = site.machines.map((each) => [each, new MachineClients(each.name, each.api, 1000)]);
+    this.#places = site.machines
+      .filter(({ datacenter }) => datacenter === 'dc1')
+      .map((machine) => placeAt(machine, site.tokens.app));
   }
 
   async start(): Promise<void> {
@@ -50,6 +61,32 @@ export class FederationClients {
       await api.ask('POST', '/v1/query', JSON.stringify({ Name: 'next', Service }));
     }
     await Promise.all(this.#local.map(([, clients]) => clients.start()));
+    const home = must(this.#places.find(({ kind }) => kind === 'host'));
+    await this.#shared.start(home, 400, this.#site.tokens.root);
+  }
+
+  /** `work` changes the indexes of dc1, so a `?cas=` with an earlier index may get `false`. */
+  async whileIndexesChange(work: () => Promise<unknown>): Promise<void> {
+    this.#shared.history.indexesMayChange = true;
+    await work();
+    this.#shared.history.indexesMayChange = false;
+  }
+
+  /** Stops the clients that share keys, and has Porcupine check their history. */
+  async audit(checker: string): Promise<void> {
+    await this.#seen.stop();
+    writeFileSync(join(this.#site.logs, 'history.json'), await this.#shared.history.check(checker));
+    await this.#expectNothingWrong('in the history of dc1');
+  }
+
+  async #expectNothingWrong(when: string): Promise<void> {
+    this.#seen.allowElections(await electionsIn(this.#site.serversOf('dc1')));
+    const { wrong, lostLocks, doubledLocks } = this.#seen;
+    assert.deepEqual(
+      [...wrong, ...lostLocks, ...doubledLocks],
+      [],
+      `what the clients that share keys got ${when}`,
+    );
   }
 
   /** Between all datacenters: writes and reads with `?dc=`, the failover query, and a new global token, which is then revoked. */
@@ -85,6 +122,8 @@ export class FederationClients {
         [true, []],
         `the lock and the writes of ${name} ${when}`,
       );
+    await this.#shared.untilRounds(2);
+    await this.#expectNothingWrong(when);
     console.log(`No write or lock is lost, and no revocation undone, ${when}.`);
   }
 

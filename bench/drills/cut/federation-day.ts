@@ -140,7 +140,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     assert.equal(code, 1);
     await expectGateways(day, []);
     open();
-    await day.operator.script('grapevine-files/swap.sh dc1');
+    await day.clients.whileIndexesChange(() => day.operator.script('grapevine-files/swap.sh dc1'));
     await expectGateways(day, ['dc1']);
     // The files of dc2 have no token for a snapshot, and only the scripts pass the operator's. The swap asks for this one.
     assert.equal((await serverOf(day, 'dc2').api.get('/v1/snapshot')).status, 200);

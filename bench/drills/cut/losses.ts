@@ -31,12 +31,7 @@ export const inRestarts: Losses = { requests: outsideRestarts };
  * while it hands over its leadership. The only server needs an election as well, and so does any Consul before 1.15.
  */
 export const inRestartsOfConsul: Losses = {
-  async elections({ servers }) {
-    const spans = await Promise.all(
-      servers.map((each) => spansIn(each, 'entering leader state', 'leadership acquired')),
-    );
-    return spans.flat().map(({ fromMs }) => fromMs);
-  },
+  elections: ({ servers }) => electionsIn(servers),
   async requests(failures, site) {
     const hasElection = site.servers.length === 1 || !consulIsAtLeast('1.15');
     const [end, text] = hasElection
@@ -63,6 +58,14 @@ export const inRestartOfOnlyGateway: Losses = {
     return (await outsideRestarts(failures, site)).filter((failure) => !meets(failure, spans.flat()));
   },
 };
+
+/** The moments in which one of these servers of Consul began to lead. */
+export async function electionsIn(servers: readonly Machine[]): Promise<readonly number[]> {
+  const spans = await Promise.all(
+    servers.map((each) => spansIn(each, 'entering leader state', 'leadership acquired')),
+  );
+  return spans.flat().map(({ fromMs }) => fromMs);
+}
 
 interface Span {
   readonly fromMs: number;

@@ -32,7 +32,7 @@ export function gatewayFlags(): string {
 export const migrate: Step = {
   name: 'migrate',
   claim:
-    'The first script swaps every machine, and its comparison of the reports finds nothing worse but delays',
+    'The first script swaps every machine, and its comparison of the reports finds nothing worse but delays and revoked tokens',
   isNeeded: true,
   mayLose: ({ isInPlace }) => ({ ...(isInPlace ? inRestartsOfConsul : inRestarts), indexes: true }),
   async run(day) {

@@ -8,8 +8,11 @@ import { must } from '../../../src/kernel/assert.ts';
 import { describeRealConsul } from '../../support/real-consul.ts';
 import { SourceCluster } from '../../support/source-cluster.ts';
 import { describeNeeding } from '../../support/tools.ts';
+import { until } from '../../support/until.ts';
 
-describeNeeding(['go'], 'the clients that share keys and locks', () =>
+const root = '5c1b7a52-3f0e-4c8e-9a55-0d5f4f1c2b11';
+
+describeNeeding(['go'], 'the clients that share keys, locks and tokens', () =>
   describeRealConsul('ask no more of Grapevine than Consul gives them', () => {
     const seen = new Observations();
     let cluster: SourceCluster;
@@ -19,7 +22,9 @@ describeNeeding(['go'], 'the clients that share keys and locks', () =>
     });
 
     test('also while its leader is killed, and while it stands still', async () => {
-      cluster = await SourceCluster.start(3);
+      const tokens = { master: root, agent_master: 'recovery', default: root, agent: root };
+      const config = { acl: { enabled: true, default_policy: 'deny', tokens } };
+      cluster = await SourceCluster.start(3, { config, joinToken: 'recovery' });
       const { servers } = cluster;
       const places = servers.map(({ name, client }): Place => ({
         name,
@@ -28,7 +33,10 @@ describeNeeding(['go'], 'the clients that share keys and locks', () =>
         region: 'eu',
       }));
       const shared = new SharedKeys(seen, () => places);
-      await shared.start(must(places[0]), 20);
+      // Consul 1.8 starts with its legacy ACLs.
+      for (const { client } of servers)
+        await until(async () => (await client.get('/v1/acl/policies')).status === 200);
+      await shared.start(must(places[0]), 20, root);
       await shared.untilRounds(30);
       expect(await Watched.replaceLargeList(seen, must(places[0]), must(places[1]))).toBe(true);
 

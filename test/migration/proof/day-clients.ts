@@ -4,7 +4,7 @@ import { Discovery } from '../../../bench/drills/clients/discovery.ts';
 import { buildChecker } from '../../../bench/drills/clients/history.ts';
 import { Ledger } from '../../../bench/drills/clients/ledger.ts';
 import { holdLock } from '../../../bench/drills/clients/locks.ts';
-import { counted, Observations, type Place } from '../../../bench/drills/clients/observations.ts';
+import { counted, Observations, type Place, placeAt } from '../../../bench/drills/clients/observations.ts';
 import { SharedKeys } from '../../../bench/drills/clients/shared-keys.ts';
 import { Watched } from '../../../bench/drills/clients/watched.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -30,13 +30,14 @@ export class ConsulLock {
 /**
  * The clients of the drills, started at a Consul that is about to be migrated. A leader and its standby use the agents of the
  * first two hosts. Behind the balancer are a lock with its contender, a writer that reads its own writes, and a counter in each zone.
- * The hosts and the balancer share further keys and locks.
+ * The hosts and the balancer share further keys and locks, and an operator revokes tokens there.
  */
 export class DayClients {
   readonly seen = new Observations();
   readonly balancer: Place;
   readonly shared = new SharedKeys(this.seen, () => [this.balancer, ...this.#hosts]);
   readonly #hosts: readonly Place[];
+  readonly #managementToken: string;
   readonly #ledger = new Ledger(this.seen);
   readonly #discovery: Discovery;
   readonly #counters = ['counter', 'eu/counter', 'us/counter'].map((key) => new Counter(this.seen, key));
@@ -44,10 +45,8 @@ export class DayClients {
   constructor({ balancer, hosts, tokens }: ReferenceFleet) {
     const client = new FleetClient(balancer.url, { token: tokens.app });
     this.balancer = { name: 'balancer', kind: 'balancer', region: 'eu', client };
-    this.#hosts = hosts.map((machine) => {
-      const { name, region } = machine;
-      return { name, region, machine, kind: 'host', client: machine.client(tokens.app) };
-    });
+    this.#hosts = hosts.map((machine) => placeAt(machine, tokens.app));
+    this.#managementToken = tokens.root;
     this.#discovery = new Discovery(this.seen, [...hosts]);
   }
 
@@ -56,7 +55,7 @@ export class DayClients {
     for (const counter of this.#counters) counter.addClient(balancer);
     this.#ledger.addWriter(balancer, 'eu');
     for (const place of [balancer, ...this.#hosts]) this.#discovery.addWatcher(place);
-    await this.shared.start(must(this.#hosts[0]), 300);
+    await this.shared.start(must(this.#hosts[0]), 300, this.#managementToken);
     await holdLock(seen, balancer, balancer);
     await holdLock(seen, must(this.#hosts[0]), must(this.#hosts[1]));
   }

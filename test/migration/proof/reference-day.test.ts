@@ -7,6 +7,7 @@ import { leaderOf } from '../../../bench/drills/leader.ts';
 import type { Report } from '../../../migration/report/model.ts';
 import { valuesOf } from '../../../migration/report/responses.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import { refusalOfRevokedToken } from '../../site/diff-verdict.ts';
 import { projectRoot, runCommand } from '../../support/agent-process.ts';
 import { saveSnapshot } from '../../support/consul-snapshot.ts';
 import { placeholdersIn } from '../../support/placeholder.ts';
@@ -109,7 +110,8 @@ describeRealConsul('the day of the runbook on the reference fleet, with two regi
       await saveReport(second);
       const { stdout } = await fleet.command(['report', 'diff', reportFile(first), reportFile(second)]);
       expect(stdout).toContain('What clients got');
-      expect(stdout).not.toMatch(
+      const lines = stdout.split('\n').filter((line) => !refusalOfRevokedToken.test(line));
+      expect(lines.join('\n')).not.toMatch(
         /^ +WORSE +(?:[\d,]+ )?(?:token|host|service|prefix|failed hosts|critical instances)(?!.*(?:800 ms|was behind))/im,
       );
     };
