@@ -1,5 +1,5 @@
 import { writeFileSync } from 'node:fs';
-import { Command, InvalidArgumentError } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
 import { faultKinds, groupFaultKinds, type FaultKind, type PlanLimits } from '../test/sim/lib/plan.ts';
 import { runSeed, type RunResult } from '../test/sim/lib/run-seed.ts';
 import { roam } from '../test/sim/lib/roam.ts';
@@ -16,6 +16,7 @@ interface Options {
   readonly faults?: readonly FaultKind[];
   readonly lent?: boolean;
   readonly moves?: boolean;
+  readonly shared?: boolean;
   readonly group?: boolean;
   readonly roaming?: boolean;
   readonly watching?: boolean;
@@ -56,6 +57,11 @@ const program = new Command('npm run sim --')
   .option('--faults <list>', 'only these kinds, separated by commas, or "none"', kinds)
   .option('--lent', 'with a migration: zones that are lent to a source Consul and taken back')
   .option('--moves', 'with nothing but a migration, and faults that aim at its cutovers and ways back')
+  .addOption(
+    new Option('--shared', "as --moves, in one region, with the drills' clients that share keys").implies({
+      moves: true,
+    }),
+  )
   .option('--group', 'with a group of three or five servers that owns the root zone')
   .option(
     '--roaming',
@@ -84,10 +90,11 @@ Examples:
 Exit code: 0 when all seeds passed, 1 when one failed. The command to run that seed again is printed.`,
   );
 
-function limitsOf({ gateways, seconds, faults, lent, moves, group }: Options): PlanLimits {
+function limitsOf({ gateways, seconds, faults, lent, moves, shared, group }: Options): PlanLimits {
   return {
     ...(lent === true && { lent }),
     ...(moves === true && { moves }),
+    ...(shared === true && { shared }),
     ...(group === true && { group }),
     ...(gateways !== undefined && { gatewaysMin: gateways, gatewaysMax: gateways }),
     ...(seconds !== undefined && { activeMsMax: Math.max(8000, seconds * 1000) }),
@@ -98,7 +105,7 @@ function limitsOf({ gateways, seconds, faults, lent, moves, group }: Options): P
 /** The command that runs this seed again. */
 function again(
   seed: string,
-  { gateways, seconds, faults, lent, moves, group, roaming, watching }: Options,
+  { gateways, seconds, faults, lent, moves, shared, group, roaming, watching }: Options,
 ): string {
   const flags = [
     `--seed ${seed}`,
@@ -106,6 +113,7 @@ function again(
     watching === true ? '--watching' : '',
     lent === true ? '--lent' : '',
     moves === true ? '--moves' : '',
+    shared === true ? '--shared' : '',
     group === true ? '--group' : '',
     gateways === undefined ? '' : `--gateways ${gateways}`,
     seconds === undefined ? '' : `--seconds ${seconds}`,

@@ -8,6 +8,11 @@ test.each([
   ['migrations with faults in their steps', '--moves --gateways 3 --seeds 4', /way back \d/],
   ['groups that lose their leaders', '--group --gateways 4 --seconds 12 --seeds 2', /ballots [2-9]/],
   ['groups in a migration', '--group --moves --gateways 4 --seconds 12 --seeds 1', /cutover \d/],
+  [
+    'clients that share keys with a client of Consul',
+    '--shared --gateways 3 --seconds 12 --seeds 2',
+    /shared rounds \d\d/,
+  ],
 ])('%s pass all checks of the simulator', async (_, args, happened) => {
   const ran = await runCommand(process.execPath, ['scripts/sim.ts', ...args.split(' ')], {
     cwd: projectRoot(),

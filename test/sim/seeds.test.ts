@@ -75,6 +75,7 @@ describe('a group whose leader is the target of many faults', () => {
       5,
     ],
     ['carries a migration through its failovers', ['--moves', '--seconds', '12'], 5],
+    ['gives clients that share keys what Consul gave them', ['--shared', '--seconds', '12'], 5],
   ])(
     '%s',
     async (_, args, seeds) => {

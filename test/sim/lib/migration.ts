@@ -11,6 +11,7 @@ import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
 import { Moves, type StageBegun } from './moves.ts';
 import type { Rng } from './rng.ts';
+import { SharedKeys } from './shared-keys.ts';
 import { SimSource } from './sim-source.ts';
 import { SourceLinks } from './source-links.ts';
 import { VirtualTime, type Life } from './virtual-time.ts';
@@ -39,6 +40,7 @@ export class Migration {
   readonly prefixes: readonly string[];
   readonly clients: MigrationClients;
   readonly leaders: Leaders;
+  readonly shared: SharedKeys;
   readonly catalog: CatalogMigration;
   /** How often each kind of thing happened. */
   readonly counts = new Map<string, number>();
@@ -70,6 +72,7 @@ export class Migration {
     });
     this.clients = new MigrationClients(fleet, this, rng.split('clients'));
     this.leaders = new Leaders(fleet, this, rng.split('leaders'));
+    this.shared = new SharedKeys(fleet);
     this.catalog = new CatalogMigration(fleet, rng.split('catalog'));
   }
 
@@ -154,9 +157,13 @@ export class Migration {
   begin(): void {
     if (!this.isOn) return;
     this.#isRunning = true;
-    this.onStage = (coordinator, begun) => this.#moves.begun(coordinator, begun);
+    this.onStage = (coordinator, begun) => {
+      this.shared.begun(begun);
+      this.#moves.begun(coordinator, begun);
+    };
     this.clients.begin();
     this.leaders.begin();
+    if (this.#fleet.plan.sharesKeys === true) this.shared.begin();
     if (this.#fleet.plan.migratesCatalog) this.catalog.begin();
     const rng = this.#rng;
     this.#operate(rng.split('operator'));
@@ -175,6 +182,7 @@ export class Migration {
     this.onStage = () => {};
     this.clients.stop();
     this.leaders.stop();
+    this.shared.stop();
     this.catalog.stop();
     this.links.heal();
   }

@@ -69,6 +69,8 @@ export interface Plan {
   readonly lentZones: number;
   /** Whether the catalog is migrated beside those zones. */
   readonly migratesCatalog: boolean;
+  /** Whether the programs of `SharedKeys` run. They need a migration, and one region. */
+  readonly sharesKeys?: boolean;
   /** The share of reads that the migration compares with Consul. */
   readonly shadowPercent: number | undefined;
   /** `migration.limits.lag`. Left out: a minute. */
@@ -88,6 +90,8 @@ export interface PlanLimits {
   readonly lent?: boolean;
   /** With nothing but a migration, and few faults between its moves: many more of them are made. */
   readonly moves?: boolean;
+  /** With `moves`: in one region, with the programs of `SharedKeys`. */
+  readonly shared?: boolean;
   /** With a group that owns the root zone, and at whose leader many faults aim. */
   readonly group?: boolean;
   /** Only these; all by default. */
@@ -159,6 +163,7 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       links: { jitterMs: 1 },
       faults: limits.faults ?? ['crash', 'partition-set'],
     }),
+    ...(limits.shared === true && { regions: 1, sharesKeys: true }),
   };
   if (limits.group !== true) return plan;
   return {

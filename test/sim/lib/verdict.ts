@@ -97,6 +97,7 @@ export function verdict(fleet: Fleet): readonly string[] {
     ...lockProblems(fleet),
     ...fleet.leases.problems(),
     ...fleet.migration.leaders.problems(),
+    ...fleet.migration.shared.problems(),
   );
   return problems;
 }

@@ -54,6 +54,11 @@ export class VirtualTime {
     this.#lives.run(life, work);
   }
 
+  /** Says that a promise outside the gateways' processes has been settled. */
+  stir(): void {
+    this.#isStirred = true;
+  }
+
   /** Resolves once no promise waits for anything but time and messages. Undefined: that is so already. */
   settled(): Promise<void> | undefined {
     return this.#isStirred ? this.#settle() : undefined;
