@@ -1,4 +1,4 @@
-// A group deletes a large tree, or releases many locks, in several batches. This keeps readers from seeing the state between them.
+// A group deletes a large tree, or releases many locks, in several log entries or batches. This keeps readers from seeing a part.
 //
 // The group's register names the keys (`GroupValue.unfinished`), and a read of them
 // waits until the last batch is here. In another region it waits only while the group's log keeps arriving, so that a cut
@@ -41,9 +41,12 @@ export class UnfinishedWrites {
     this.#clock = clock;
   }
 
-  /** Undefined: no key of these scopes is half-way through a write. Otherwise ask again once the promise has resolved. */
+  /**
+   * Undefined: no key of these scopes is half-way through a write, or that write has `stalled`, so that the read will be refused.
+   * Otherwise ask again once the promise has resolved.
+   */
   untilChanged(scopes: readonly ReadScope[]): Promise<void> | undefined {
-    this.#readMarks();
+    if (this.stalled(scopes) !== undefined) return undefined;
     for (const [id, open] of this.#open) {
       if (this.#awaitedZone(id, open, scopes) === undefined) continue;
       if (this.#change === undefined) {

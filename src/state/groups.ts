@@ -75,6 +75,8 @@ export interface Unfinished {
   readonly sessions: readonly string[];
 }
 
+export type UnfinishedKeys = Omit<Unfinished, 'ballot' | 'endSeq'>;
+
 /** The origin of a group's log. It never changes, since a majority knows the log's head. */
 export function groupOrigin(id: string): OriginId {
   return id.replaceAll('-', '') as OriginId;
@@ -152,7 +154,7 @@ export function applyGroupCommand(
 }
 
 /** Sets the mark in the register of the scope's group. An empty mark ends the one before. */
-export function markUnfinished(scope: WriteScope, mark: Omit<Unfinished, 'ballot' | 'endSeq'>): void {
+export function markUnfinished(scope: WriteScope, mark: UnfinishedKeys): void {
   const held = must(scope.view.get(Kind.group, scope.groupId ?? '')?.value);
   const group = decodeValue<GroupValue>(held);
   const isEmpty = mark.prefixes.length + mark.sessions.length === 0;

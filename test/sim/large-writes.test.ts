@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
+import type { Message } from '../../src/node/message.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { kvOp, register } from '../node/machine.ts';
@@ -10,6 +11,7 @@ import { creating, eu, ThreeRegions, us, withhold } from './lib/three-regions.ts
 
 const count = 2000;
 const session = '00000000-0000-4000-8000-000000000001';
+const other = '00000000-0000-4000-8000-000000000002';
 let world: ThreeRegions;
 
 beforeEach(async () => {
@@ -48,6 +50,23 @@ function observe(gateway: SimGateway, mode: string, isOver: () => boolean): Set<
   return seen;
 }
 
+/** The log entry with this key reaches the gateway later than the others. */
+function delayEntry(gateway: SimGateway, key: string, ms: number): void {
+  const receive = gateway.receive.bind(gateway);
+  gateway.receive = (from, payload) => {
+    const parcel = payload as { readonly messages: readonly Message[] };
+    const messages = parcel.messages.flatMap((message): Message[] => {
+      if (message.family !== 'replication' || message.body.kind !== 'dots') return [message];
+      const { body } = message;
+      const dots = body.dots.filter(({ records }) => records.every((each) => each.key !== key));
+      if (dots.length === body.dots.length) return [message];
+      world.quiet.fleet.queue.after(ms, () => receive(from, { ...parcel, messages: [message] }));
+      return dots.length === 0 ? [] : [{ ...message, body: { ...body, dots } }];
+    });
+    receive(from, { ...parcel, messages });
+  };
+}
+
 const replacement: Command = {
   kind: 'txn',
   ops: [kvOp('delete-tree', 'routes/'), kvOp('set', 'routes/new')],
@@ -77,6 +96,31 @@ test('so do readers in another region', async () => {
   expect(seen).toEqual(new Set([count, 1]));
 });
 
+test.each<[string, Command]>([
+  ['a tree of 300 keys', { kind: 'kv-delete-tree', prefix: 'few/' }],
+  ['300 keys by a transaction', { kind: 'txn', ops: [kvOp('delete-tree', 'few/')] }],
+  ['the 300 locks of a session', { kind: 'session-destroy', id: other }],
+])('a gateway outside the group waits for the last entry of the deletion of %s', async (_, command) => {
+  const { quiet } = world;
+  await quiet.do(world.actor(eu), creating(other, 'n1', { ttl: '', behavior: 'delete' }));
+  for (let from = 100; from < 400; from += 100) {
+    const ops = Array.from({ length: 100 }, (__, n) => ({
+      ...kvOp('lock', `few/${from + n}`),
+      session: other,
+    }));
+    await quiet.do(world.actor(eu), { kind: 'txn', ops });
+  }
+  await quiet.pass(2000);
+  const far = must(world.of(us)[0]);
+  const http = world.httpAt(far);
+  delayEntry(far, 'few/399', 1000);
+  await quiet.do(world.actor(eu), command);
+  await quiet.pass(300);
+  const isPartial = left(far) > count && left(far) < count + 300;
+  const { status } = await quiet.result(http('GET', '/v1/kv/few/?keys'));
+  expect([isPartial, status]).toEqual([true, 404]);
+});
+
 test('a failover in the middle shows no part either', async () => {
   const leader = world.actor(eu);
   const standby = must(world.of(eu).find((each) => each !== leader));
@@ -103,6 +147,22 @@ test('other keys do not wait meanwhile, and a part that never arrives stops no r
     void http('GET', `/v1/kv/${path}`).then(() => served.push(path));
   await world.quiet.until(() => served.length === 2);
   expect([served, left(far) > 1 && left(far) < count]).toEqual([['other', 'routes/?keys'], true]);
+});
+
+test('a query that waits when the group fails in the middle is refused', async () => {
+  const leader = world.actor(eu);
+  const survivor = must(world.of(eu).find((each) => each !== leader));
+  const http = world.httpAt(survivor);
+  const { headers } = await world.quiet.result(http('GET', '/v1/kv/routes/?keys&stale'));
+  const statuses: number[] = [];
+  const path = `/v1/kv/routes/?keys&stale&wait=20s&index=${headers['x-consul-index']}`;
+  void http('GET', path).then(({ status }) => statuses.push(status));
+  await world.quiet.pass(20);
+  void world.quiet.send(leader, replacement);
+  while (left(survivor) === count) await world.quiet.pass(1);
+  for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
+  await world.quiet.pass(22_000);
+  expect(statuses).toEqual([500]);
 });
 
 test('if the group fails in the middle, reads of its keys are refused, and served again after a takeover', async () => {

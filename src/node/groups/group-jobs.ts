@@ -3,7 +3,7 @@ import { decode, encode } from '../../kernel/codec.ts';
 import { atOnce } from '../../kernel/steps.ts';
 import { prefixEnd } from '../../kernel/utf8-order.ts';
 import type { AuthoredCommand, CommandOutcome } from '../../state/command.ts';
-import { putGroup, readGroups } from '../../state/groups.ts';
+import { putGroup, readGroups, type UnfinishedKeys } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
 import { applyTxn, treeOf, type Txn, type TxnOp, type TxnOutcome } from '../../state/kv/txn.ts';
 import { restoreLocal, restoreReplicated, type Restore } from '../../state/restore/restore.ts';
@@ -11,7 +11,7 @@ import { rowsInPages } from '../../state/scan-rows.ts';
 import type { ReadView } from '../../state/store.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
 import { deletedTrees, haveManyKeys } from '../replica/large-commands.ts';
-import type { Author } from '../../crdt/log-entry.ts';
+import { registersPerEntryMax, type Author } from '../../crdt/log-entry.ts';
 
 /**
  * A large command of a group, which is carried out in one part per batch. In a single batch it would stop the heartbeats for
@@ -50,6 +50,28 @@ export function jobOf(
   if (prefixes.length === 0 || !isAllowed() || !haveManyKeys(view, prefixes)) return undefined;
   if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] }, command.author);
   return txnJob(command, prefixes);
+}
+
+/**
+ * The keys of a command that may fill several log entries, which a gateway outside the group merges one by one. Undefined if it
+ * fits into one.
+ */
+export function keysOfSeveralEntries(view: ReadView, command: AuthoredCommand): UnfinishedKeys | undefined {
+  if (command.kind === 'session-destroy') {
+    const isMany = view.keysByIndex(Kind.kv, command.id).length >= registersPerEntryMax;
+    return isMany ? { prefixes: [], keys: [], sessions: [command.id] } : undefined;
+  }
+  const prefixes = deletedTrees(command);
+  if (prefixes.length === 0) return undefined;
+  const keys = command.kind === 'txn' ? namedKeys(command) : [];
+  const others = command.kind === 'txn' ? command.ops.length : 0;
+  return haveManyKeys(view, prefixes, registersPerEntryMax - others)
+    ? { prefixes, keys, sessions: [] }
+    : undefined;
+}
+
+function namedKeys({ ops }: Txn): readonly string[] {
+  return [...new Set(ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : [])))];
 }
 
 /** Resumes a job of an earlier leader. No client waits for its outcome. */
@@ -124,9 +146,7 @@ class TreeDeletion implements Job {
  * decides whether it succeeds, and with which results. The rest of the trees follows.
  */
 function txnJob(txn: AuthoredCommand<Txn>, prefixes: readonly string[]): Job {
-  const kept = [
-    ...new Set(txn.ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : []))),
-  ];
+  const kept = namedKeys(txn);
   const rest = new TreeDeletion({ prefixes, from: '', kept }, txn.author);
   let outcome: TxnOutcome | undefined;
   return {

@@ -94,14 +94,14 @@ export function deletedTrees(command: Command): readonly string[] {
   return command.ops.flatMap((op) => (op.kind === 'kv' && op.verb === 'delete-tree' ? [op.key] : []));
 }
 
-export function haveManyKeys(view: ReadView, prefixes: readonly string[]): boolean {
+export function haveManyKeys(view: ReadView, prefixes: readonly string[], many = largeTreeKeys): boolean {
   let [keys, nameChars] = [0, 0];
   return prefixes.some((prefix) => {
     let pages = 0;
     for (const page of scanKeys(view, keysBelow(prefix))) {
       keys += page.length;
       for (const { key } of page) nameChars += key.length;
-      if (keys >= largeTreeKeys || nameChars >= largeTreeNameChars || ++pages >= largeTreePages) return true;
+      if (keys >= many || nameChars >= largeTreeNameChars || ++pages >= largeTreePages) return true;
     }
     return false;
   });
