@@ -20,6 +20,9 @@ const confirmMsMax = 2000;
 
 const checkEveryMs = 500;
 
+/** A gateway that heard an owner until this long before it was declared failed could still receive. */
+const heardMsMax = 3000;
+
 /** A read with more locks in doubt asks once for each zone, and then needs the whole log of its owner. */
 const questionsMax = 64;
 
@@ -39,6 +42,9 @@ const subjectOf = (lock: OwnLock, extent: Extent): string => `${extent} ${lock[e
  *     15 s   the lock is in doubt, and the owner is asked
  *     17 s   the holder's waiting query gets 500, and so does each retry, at once
  *     55 s   at the earliest, the owner gives the lock to a successor
+ *
+ * A gateway that still receives, but cannot send, hears that it is declared failed. The locks of its own node are in doubt from then
+ * on, since their sessions end. A holder at a server of Consul is told as early.
  *
  * It refuses requests, not results, so other clients keep sharing the result of the same read.
  */
@@ -135,7 +141,7 @@ export class LockCheck {
   }
 
   #isOld(scope: ReadScope): boolean {
-    return this.#port.freshness(scope).lastContactMs > ageMsMin;
+    return this.#holders.failedAgoMs() < ageMsMin || this.#port.freshness(scope).lastContactMs > ageMsMin;
   }
 
   /** For how long the lock has been in doubt. */
@@ -144,10 +150,11 @@ export class LockCheck {
     const confirmedMs = (extent: Extent): number =>
       this.#confirmedMs.get(subjectOf(lock, extent)) ?? -Infinity;
     const confirmedAgoMs = this.#port.clock.monoMs() - Math.max(confirmedMs('key'), confirmedMs('zone'));
-    return (
-      Math.min(this.#port.freshness({ kind: 'key', key }).lastContactMs, confirmedAgoMs) -
-      Math.max(ageMsMin, delayMs)
-    );
+    const ageMs = this.#port.freshness({ kind: 'key', key }).lastContactMs;
+    const failedAgoMs = this.#holders.failedAgoMs(lock);
+    const cannotSend =
+      failedAgoMs < Math.min(confirmedAgoMs, lockDelayMsMax) && ageMs < failedAgoMs + heardMsMax;
+    return cannotSend ? failedAgoMs : Math.min(ageMs, confirmedAgoMs) - Math.max(ageMsMin, delayMs);
   }
 
   /** A question fails at once while the owner counts as failed. That owner gets its full time too, since it may have only stalled. */

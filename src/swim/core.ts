@@ -48,6 +48,8 @@ export class SwimCore {
   pausedMs = 0;
   /** This member is leaving, or has left: it no longer refutes that it is gone. */
   leaving = false;
+  /** When a member of this region last declared this one failed, by the clock. */
+  declaredFailed = { incarnation: -1, atMs: -Infinity };
   /** This member has left and takes no further part. */
   stopped = false;
   readonly restored: RestoredMembers;
@@ -171,7 +173,7 @@ export class SwimCore {
       this.counters.malformed += 1;
       return;
     }
-    if (update.id === this.selfId) return this.#aboutSelf(update);
+    if (update.id === this.selfId) return this.#aboutSelf(update, sender);
     const pruned = this.roster.pruned().get(update.id);
     const current = this.roster.get(update.id);
     if (via === 'sync' && current !== undefined && this.#removesLive(update, current, sender)) {
@@ -333,8 +335,14 @@ export class SwimCore {
     this.broadcast(updateOf(member, withFacts, null, 0));
   }
 
-  #aboutSelf(update: MemberUpdate): void {
+  #aboutSelf(update: MemberUpdate, sender: string): void {
     const { self } = this;
+    const isNewFailure = update.state === 'failed' && update.incarnation > this.declaredFailed.incarnation;
+    if (isNewFailure && this.roster.get(sender)?.facts.region === self.facts.region)
+      this.declaredFailed = {
+        incarnation: update.incarnation,
+        atMs: this.nowMs + this.pausedMs - update.ageMs,
+      };
     if (this.leaving || update.incarnation < self.incarnation) return;
     const told = update.facts;
     // Facts that this process never sent: from an earlier run whose end was lost, or from another process with this id.

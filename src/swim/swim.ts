@@ -177,6 +177,11 @@ export class Swim {
     return this.#core.self;
   }
 
+  /** See `SwimCore.declaredFailed`. */
+  get declaredFailedMs(): number {
+    return this.#core.declaredFailed.atMs;
+  }
+
   /** Members that are alive or suspect, this one included. */
   liveCount(): number {
     return this.#core.roster.liveCount;

@@ -88,6 +88,9 @@ describe('locks that a group grants', () => {
       expect(
         pairs.filter(([holder, rival]) => holder.untilMs === Infinity || overlapTooLong(holder, rival)),
       ).toEqual([]);
+      // A server of Consul that cannot send tells its holders before they have a successor.
+      const mayOverlap = direction !== 'cannot send' || where === 'another region';
+      expect(pairs.filter(([holder, rival]) => !mayOverlap && holder.untilMs > rival.sinceMs)).toEqual([]);
       // No gateway here judges hosts, so the session of a host needs a TTL to end.
       expect(
         pairs.filter(([, { key, sinceMs }]) => sinceMs === Infinity && key !== 'app/db/without-ttl'),
