@@ -2,6 +2,7 @@ import type { Command } from 'commander';
 import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
 import { parseGoDuration } from '../../compat/wire/go-duration.ts';
 import type { ConflictRow, ZoneRow } from '../../compat/fleet/fleet-json.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { jsonFlag, withGateway, type JsonFlag, rejoinsText } from './fleet-client.ts';
 import { boolFlag, listFlag, textFlag } from '../../compat/client/flags.ts';
@@ -114,7 +115,8 @@ function registerTakeover(zone: Command): void {
       .description(
         'Makes the gateway that is asked (-http-addr) the owner of PREFIX, without asking the present owner. For an\n' +
           'owner that is gone permanently, or for longer than you can wait. If the gateway is in another group\n' +
-          'that has a leader, and a majority has its data, that group gets the zone.\n' +
+          'that has a leader, and a majority has its data, that group gets the zone. If the owner has\n' +
+          'other keys too, use -all-of: a transaction may have written both.\n' +
           '\n' +
           'What the old owner wrote and nobody else had seen is lost to the zone: when the old owner comes back, these\n' +
           'writes go to the conflicts (`grapevine zone conflicts`), where you can review and replay them. While the old owner\n' +
@@ -132,7 +134,7 @@ function registerTakeover(zone: Command): void {
       'after',
       `
 Example:
-  $ grapevine zone takeover eu/ -reason='gw-frankfurt burnt down' -http-addr=gw-paris:8500`,
+  $ grapevine zone takeover -all-of gw-frankfurt -reason='burnt down' -http-addr=gw-paris:8500`,
     )
     .action(async (prefix: string | undefined, flags: TakeoverFlags, command: Command) => {
       if ((prefix === undefined) === (flags.allOf === undefined))
@@ -281,21 +283,26 @@ async function takeAll(api: Api, flags: TakeoverFlags): Promise<string> {
   const lost = ownedBy(allOf).length > 0 ? ownedBy(allOf) : ownedBy(`group ${allOf}`);
   if (lost.length === 0)
     throw new CommandFailure(`${JSON.stringify(allOf)} owns no zone: see \`grapevine zone list\``);
+  const { Prefix, ExternalNodes } = must(lost.find(({ Ready }) => !Ready) ?? lost[0]);
+  await order(api, zones, Prefix, { ...flags, externalNodes: ExternalNodes });
   const results: string[] = [];
-  for (const { Prefix, ExternalNodes } of lost) {
-    try {
-      results.push(await takeover(api, Prefix, { ...flags, externalNodes: ExternalNodes }));
-    } catch (error) {
-      throw new CommandFailure(
-        `${errorText(error)} (${results.length} of ${count(lost.length, 'zone')} taken over)`,
-      );
-    }
-  }
+  for (const zone of lost) results.push(takenText(await untilServed(api, zone, 'This gateway'), zone, flags));
   return flags.json === true ? `[${results.join(',\n')}]` : results.join('\n');
 }
 
 async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise<string> {
   const zones = await readZones(api);
+  const taken = await order(api, zones, prefix, flags);
+  const zone = taken?.Ready === false ? await untilServed(api, taken, ownerName(taken)) : taken;
+  return takenText(zone, covering(zones, prefix, flags), flags);
+}
+
+function order(
+  api: Api,
+  zones: readonly ZoneRow[],
+  prefix: string,
+  flags: TakeoverFlags,
+): Promise<ZoneRow | null> {
   const before = covering(zones, prefix, flags);
   if (before?.Reachable === true && before.Ready && flags.force !== true) {
     const owner = ownerName(before);
@@ -304,9 +311,11 @@ async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise
         'over anyway, add -force',
     );
   }
-  const order = { ...named(prefix, flags), Reason: flags.reason };
-  const taken = await api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/takeover', order);
-  const zone = taken?.Ready === false ? await untilServed(api, taken, ownerName(taken)) : taken;
+  const body = { ...named(prefix, flags), Reason: flags.reason, All: flags.allOf !== undefined };
+  return api.own<ZoneRow | null>('PUT', '/v1/grapevine/zones/takeover', body);
+}
+
+function takenText(zone: ZoneRow | null, before: ZoneRow | undefined, flags: TakeoverFlags): string {
   if (flags.json === true) return JSON.stringify(zone, null, 2);
   if (zone === null) return 'Taken over.';
   const left =

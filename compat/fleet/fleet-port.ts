@@ -224,8 +224,8 @@ export interface QuarantineView {
 export interface ZonePort {
   /** Gives a zone, or a longer prefix in one, to the gateway or the group of this name. */
   delegate(prefix: string, gateway: string): Promise<FleetOutcome>;
-  /** Makes this gateway the owner without the present owner's consent. */
-  takeover(prefix: string, reason: string): Promise<FleetOutcome>;
+  /** Makes this gateway the owner without the present owner's consent. `all`: see `ZoneTakeover`. */
+  takeover(prefix: string, reason: string, all?: boolean): Promise<FleetOutcome>;
   /** Writes conflicts again as new writes: those given, or all that were not replayed yet. */
   replay(ids: readonly string[] | undefined): Promise<readonly ReplayResult[]>;
   /** Removes conflicts: those given, or all that were replayed. */

@@ -3,7 +3,7 @@ import type { Replica } from '../../src/node/replica/replica.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
-import type { ZoneCommand } from '../../src/state/zones/commands.ts';
+import type { ZoneCommand, ZoneTakeover } from '../../src/state/zones/commands.ts';
 import { zoneOfKey } from '../../src/state/zones/zones.ts';
 import type { FleetOutcome } from './fleet-port.ts';
 import { packGrant, type GrantName } from './peer-services.ts';
@@ -19,23 +19,31 @@ export interface TakeoverParts {
 const fetchMsMax = 5000;
 
 /**
- * This server takes the zone, since the operator has chosen its data. It then delegates the zone to its group, if that has a
- * leader and a majority has this data. Any other group could not serve the zone.
+ * This server takes the zones, since the operator has chosen its data. It then delegates them to its group, if that has a
+ * leader and a majority has this data. Any other group could not serve them.
  */
-export async function takeOver(parts: TakeoverParts, prefix: string, reason: string): Promise<FleetOutcome> {
+export async function takeOver(parts: TakeoverParts, command: ZoneTakeover): Promise<FleetOutcome> {
   const { machine, order } = parts;
   const { groups, replica } = machine;
-  const present = () => replica.zones.find((zone) => zone.prefix === prefix);
-  const formerId = (present() ?? zoneOfKey(replica.zones, prefix))?.ownerId;
-  const outcome = await order({ kind: 'zone-takeover', prefix, reason });
-  const grant = present();
+  const before = replica.zones;
+  const former = before.find(({ prefix }) => prefix === command.prefix) ?? zoneOfKey(before, command.prefix);
+  const outcome = await order(command);
   const id = groups
     .writers()
-    .find((each) => each !== formerId && groups.hasSeat(each) && machine.isReachable(each));
-  if (outcome.kind === 'refused' || grant === undefined || id === undefined) return outcome;
-  // Otherwise, or if this is refused, the zone stays with this server, which the response shows.
-  if ((await isAtMajority(parts, id, grant)) && (await isLed(parts, id)))
-    await order({ kind: 'zone-delegate', prefix, toNodeId: id, reason: `after a takeover: ${reason}` });
+    .find((each) => each !== former?.ownerId && groups.hasSeat(each) && machine.isReachable(each));
+  if (outcome.kind === 'refused' || id === undefined) return outcome;
+  const grants = replica.zones.filter(
+    ({ prefix, term, ownerId }) =>
+      ownerId === machine.nodeId && !before.some((each) => each.prefix === prefix && each.term === term),
+  );
+  const reason = `after a takeover: ${command.reason}`;
+  await Promise.all(
+    grants.map(async (grant) => {
+      // Otherwise, or if this is refused, the zone stays with this server, which the response shows.
+      if ((await isAtMajority(parts, id, grant)) && (await isLed(parts, id)))
+        await order({ kind: 'zone-delegate', prefix: grant.prefix, toNodeId: id, reason });
+    }),
+  );
   return outcome;
 }
 

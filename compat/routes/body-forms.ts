@@ -74,7 +74,7 @@ export const consulBodyForms: Forms = {
 
 export const ownBodyForms: Forms = {
   'PUT /v1/grapevine/zones/delegate': form(struct('Prefix ExternalNodes Gateway')),
-  'PUT /v1/grapevine/zones/takeover': form(struct('Prefix ExternalNodes Reason')),
+  'PUT /v1/grapevine/zones/takeover': form(struct('Prefix ExternalNodes Reason All')),
   'PUT /v1/grapevine/zones/conflicts/replay': conflicts,
   'PUT /v1/grapevine/zones/conflicts/drop': conflicts,
   'PUT /v1/grapevine/groups/create': form(struct('Name Region Servers')),

@@ -150,8 +150,8 @@ describe('zone takeover', () => {
     expect(ran.code).toBe(1);
     expect(ran.err).toMatch(/a owns \(root\) and can be reached: `grapevine zone delegate` loses nothing/);
     expect(fleet.asked).toEqual([]);
-    expect((await grapevine('zone', 'takeover', 'eu/', '-reason', 'x', '-force')).code).toBe(0);
-    expect(fleet.asked).toEqual(['takeover eu/ x']);
+    expect((await grapevine('zone', 'takeover', '', '-reason', 'x', '-force')).code).toBe(0);
+    expect(fleet.asked).toEqual(['takeover  x', confirming('')]);
   });
 
   test('says what becomes of the writes of the old owner', async () => {
@@ -171,7 +171,7 @@ describe('zone takeover', () => {
     expect((await grapevine('zone', 'takeover', 'eu/', '-all-of=b', '-reason=x')).code).toBe(2);
     expect((await grapevine('zone', 'takeover', '-reason=x')).code).toBe(2);
     expect((await grapevine('zone', 'takeover', '-all-of', 'b', '-reason=x')).code).toBe(0);
-    expect(fleet.asked).toEqual(['takeover  x', confirming(''), 'takeover eu/ x', confirming('eu/')]);
+    expect(fleet.asked).toEqual(['takeover  x and all others', ...['', '', 'eu/'].map(confirming)]);
   });
 
   test('needs a reason', async () => {

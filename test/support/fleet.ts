@@ -186,8 +186,8 @@ export class FakeFleet implements FleetPort {
   readonly zone = {
     delegate: (prefix: string, gateway: string): Promise<FleetOutcome> =>
       this.#ask(`delegate ${prefix} ${gateway}`),
-    takeover: (prefix: string, reason: string): Promise<FleetOutcome> =>
-      this.#ask(`takeover ${prefix} ${reason}`),
+    takeover: (prefix: string, reason: string, all = false): Promise<FleetOutcome> =>
+      this.#ask(`takeover ${prefix} ${reason}${all ? ' and all others' : ''}`),
     replay: (ids: readonly string[] | undefined): Promise<readonly ReplayResult[]> => {
       this.asked.push(`replay ${ids?.join(',') ?? 'all'}`);
       return Promise.resolve(this.replayed);

@@ -147,7 +147,7 @@ export function tombstoneNotes({
       ({ ID, FailureTolerance }) => FailureTolerance < 0 && Zones.some(({ OwnerID }) => OwnerID === ID),
     ).map(
       ({ Name }) =>
-        `the group ${printable(Name)}: start its servers or, if they are lost, run \`grapevine zone takeover\` for each of its zones`,
+        `the group ${printable(Name)}: start its servers or, if they are lost, run \`grapevine zone takeover -all-of ${printable(Name)}\``,
     ),
     ...(Tombstones.KeptForConsul > 0
       ? [

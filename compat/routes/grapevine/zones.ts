@@ -1,7 +1,7 @@
 import { isCatalog, Kind } from '../../../src/state/kinds.ts';
 import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
-import { externalNodes } from '../../../src/state/zones/zones.ts';
+import { externalNodes, zoneOfKey } from '../../../src/state/zones/zones.ts';
 import type { FleetOutcome, FleetPort, ReplayResult, ZoneView } from '../../fleet/fleet-port.ts';
 import { conflictRow, quarantineRow, shownKey, zoneRow, type ZoneRow } from '../../fleet/fleet-json.ts';
 import { renderJson, type GoFields } from '../../wire/go-json.ts';
@@ -13,6 +13,7 @@ import {
   type Reply,
   type RouteResult,
 } from '../../wire/http.ts';
+import { zoneName } from './status-problems.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
@@ -82,7 +83,7 @@ function delegateRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
 
 /**
  * PUT /v1/grapevine/zones/takeover `{"Prefix":"eu/","Reason":"eu burnt down"}` — makes this gateway the owner
- * without the present owner's consent.
+ * without the present owner's consent. With `"All":true` it also takes that owner's other zones.
  */
 function takeoverRoute(request: ApiRequest, { agent }: RouteContext): RouteResult {
   const body = decodeBody(request, 'grapevine.Takeover');
@@ -90,12 +91,38 @@ function takeoverRoute(request: ApiRequest, { agent }: RouteContext): RouteResul
   const fields = body.value;
   const prefix = zoneNamed(fields);
   const reason = fields.string('Reason').trim();
+  const all = fields.bool('All');
   if (fields.problem !== undefined) return undecodable(fields.problem);
   if (prefix === undefined) return failure(400, missingPrefix);
   if (reason === '') {
     return failure(400, 'Missing reason: a takeover is kept with its reason, for whoever asks later');
   }
-  return zoneAfter(agent.fleet, prefix, (each) => agent.fleet.zone.takeover(each, reason), request);
+  const { fleet } = agent;
+  const problem = all ? undefined : splitProblem(fleet, prefix);
+  if (problem !== undefined) return failure(409, problem);
+  // With `all`, the rehearsal's zone has already come along.
+  const move = async (each: string): Promise<FleetOutcome> =>
+    all && each !== prefix ? { kind: 'done' } : fleet.zone.takeover(each, reason, all);
+  return zoneAfter(fleet, prefix, move, request);
+}
+
+/**
+ * A transaction can write any keys of one owner. If a takeover left some of them with that owner, its last transactions would count
+ * there, and be conflicts in the rest.
+ */
+function splitProblem(fleet: FleetPort, prefix: string): string | undefined {
+  const zones = sortedZones(fleet);
+  const zone =
+    zones.find((each) => each.prefix === prefix) ?? zoneOfKey(zones, prefix === externalNodes ? '' : prefix);
+  // A zone that is not ready is this gateway's own, so nothing stays with another owner.
+  if (zone === undefined || !zone.ready) return undefined;
+  const left = zones.find((each) => each.ownerId === zone.ownerId && each.prefix !== prefix);
+  if (left === undefined) return undefined;
+  const owner = zone.group?.name ?? (zone.owner || zone.ownerId);
+  return (
+    `This takeover could keep half of a transaction, because ${owner} would still own ${zoneName(zoneRow(left))}. ` +
+    `Take all its zones together: \`grapevine zone takeover -all-of ${owner}\`, or "All":true`
+  );
 }
 
 const missingPrefix =

@@ -1,4 +1,9 @@
-import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';
+import {
+  registersPerEntryMax,
+  type LogEntry,
+  type OriginId,
+  type ReplicatedRecord,
+} from '../../crdt/log-entry.ts';
 import type { SeqRange } from '../../crdt/seq-ranges.ts';
 import { isReplicated } from '../../state/kinds.ts';
 import { compareCursors, type Cursor, type DottedRecord, type Page } from '../../replication/log.ts';
@@ -95,7 +100,10 @@ function withSetAside(core: ReplicaCore, entries: readonly LogEntry[]): readonly
   if (setAside.length === 0) return entries;
   return entries.map((entry) => {
     const more = setAside.filter(({ seq, kind, key }) => seq === entry.seq && !has(entry.records, kind, key));
-    return more.length === 0 ? entry : { ...entry, records: [...entry.records, ...more.map(recordOf)] };
+    if (more.length === 0) return entry;
+    // Only merged rows know the size of their entry. Without one, the entry may be partial, and must be sent as such.
+    const size = entry.size ?? registersPerEntryMax;
+    return { ...entry, records: [...entry.records, ...more.map(recordOf)], size };
   });
 }
 

@@ -33,6 +33,8 @@ export interface ZoneTakeover {
   readonly kind: 'zone-takeover';
   readonly prefix: string;
   readonly reason: string;
+  /** Also takes the owner's other zones. All get the same fence, so no transaction of the owner is split. */
+  readonly all?: boolean;
 }
 
 export type ZoneCommand = ZoneDelegate | ZonePlace | ZoneTakeover;
@@ -63,8 +65,7 @@ export function applyZoneCommand(
   const { prefix } = command;
   const zone = zones.enclosing(prefix);
   if (zone === undefined) return refused('no gateway has founded this datacenter', 409);
-  if (!isComplete(zone))
-    return refused('the history of the zone has not fully reached this gateway yet: try again', 409);
+  if (!isComplete(zone)) return incomplete;
   const isZone = zone.value.prefix === prefix;
   switch (command.kind) {
     case 'zone-place':
@@ -79,8 +80,22 @@ export function applyZoneCommand(
     case 'zone-takeover':
       if (command.reason.trim() === '') return refused('a takeover needs a reason', 400);
       if (isZone && context.isReady(zone)) return refused('this gateway owns the zone already', 409);
-      return grant(scope, context, zone, prefix, nodeId, 'taken-over', command.reason);
+      return takeOver(scope, context, zone, command);
   }
+}
+
+const incomplete = refused('the history of the zone has not fully reached this gateway yet: try again', 409);
+
+function takeOver(scope: WriteScope, context: GrantContext, zone: Zone, command: ZoneTakeover): ZoneOutcome {
+  const { zones, nodeId, isReady } = context;
+  const { prefix, reason, all = false } = command;
+  const others = zones.list
+    .filter((each) => all && each.ownerId === zone.value.ownerId && each.prefix !== prefix)
+    .flatMap((each) => zones.get(each.prefix) ?? [])
+    .filter((each) => !isReady(each));
+  if (!others.every(isComplete)) return incomplete;
+  for (const each of others) grant(scope, context, each, each.value.prefix, nodeId, 'taken-over', reason);
+  return grant(scope, context, zone, prefix, nodeId, 'taken-over', reason);
 }
 
 /** Delegates a zone, or a longer prefix in it. */

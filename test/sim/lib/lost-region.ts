@@ -99,8 +99,8 @@ class LostRegion {
     const quiet = this.#quiet;
     const at = quiet.at(side);
     const lost = at.process.port.zones().filter(({ group }) => group?.name === `r${1 - side}`);
-    for (const { prefix } of takesOver ? lost : [])
-      await quiet.result(at.process.port.zone.takeover(prefix, 'lost'));
+    if (takesOver && lost[0] !== undefined)
+      await quiet.result(at.process.port.zone.takeover(lost[0].prefix, 'lost', true));
     for (const { name } of removal === 'none' ? [] : serversOf(quiet, 1 - side))
       at.propose({ kind: 'force-leave', token: 0, name, prune: removal === 'prune' });
     await quiet.pass(15_000);

@@ -15,10 +15,9 @@ test('zones that a server of a group has taken over survive that server, and the
   const quiet = await regionsOfThree(2);
   const heal = cutRegion(quiet, 0);
   await quiet.pass(30_000);
-  for (const prefix of ['', 'r0/'])
-    expect(await quiet.result(quiet.at(1).process.port.zone.takeover(prefix, 'lost'))).toEqual({
-      kind: 'done',
-    });
+  expect(await quiet.result(quiet.at(1).process.port.zone.takeover('', 'lost', true))).toEqual({
+    kind: 'done',
+  });
   await quiet.pass(1000);
   expect(bootstrapProblem(quiet.at(3).store, quiet.at(3).process.port)).toContain('was taken over');
   quiet.at(1).crash('killed');

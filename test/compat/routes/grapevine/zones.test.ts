@@ -110,6 +110,19 @@ describe('a delegation', () => {
 });
 
 describe('a takeover', () => {
+  test.each([
+    ['one of two zones', { Prefix: 'us/' }, 'b', 'ap/'],
+    ['a part of a zone', { Prefix: 'db/' }, 'a', '(root)'],
+    ['the external nodes of the root zone', { ExternalNodes: true }, 'a', '(root)'],
+  ])('of %s is refused, since it could split a transaction', async (_, zone, owner, left) => {
+    fleet.zoneList.push(zoneView('ap/', 'b'));
+    const refusal = await put('takeover', { ...zone, Reason: 'lost' });
+    expect(refusal).toContain(
+      `409 This takeover could keep half of a transaction, because ${owner} would still own ${left}.`,
+    );
+    expect([refusal.includes(`-all-of ${owner}`), fleet.asked]).toEqual([true, []]);
+  });
+
   test('a takeover needs a reason', async () => {
     expect(await put('takeover', { Prefix: 'us/', Reason: ' ' })).toMatch(/^400 Missing reason: /);
     expect(fleet.asked).toEqual([]);
