@@ -284,7 +284,7 @@ async function takeAll(api: Api, flags: TakeoverFlags): Promise<string> {
   if (lost.length === 0)
     throw new CommandFailure(`${JSON.stringify(allOf)} owns no zone: see \`grapevine zone list\``);
   const { Prefix, ExternalNodes } = must(lost.find(({ Ready }) => !Ready) ?? lost[0]);
-  await order(api, zones, Prefix, { ...flags, externalNodes: ExternalNodes });
+  await requestTakeover(api, zones, Prefix, { ...flags, externalNodes: ExternalNodes });
   const results: string[] = [];
   for (const zone of lost) results.push(takenText(await untilServed(api, zone, 'This gateway'), zone, flags));
   return flags.json === true ? `[${results.join(',\n')}]` : results.join('\n');
@@ -292,12 +292,12 @@ async function takeAll(api: Api, flags: TakeoverFlags): Promise<string> {
 
 async function takeover(api: Api, prefix: string, flags: TakeoverFlags): Promise<string> {
   const zones = await readZones(api);
-  const taken = await order(api, zones, prefix, flags);
+  const taken = await requestTakeover(api, zones, prefix, flags);
   const zone = taken?.Ready === false ? await untilServed(api, taken, ownerName(taken)) : taken;
   return takenText(zone, covering(zones, prefix, flags), flags);
 }
 
-function order(
+function requestTakeover(
   api: Api,
   zones: readonly ZoneRow[],
   prefix: string,

@@ -42,6 +42,7 @@ export function withCaller(request: ApiRequest, caller: Caller): ApiRequest {
     token,
     caller,
     isInProcess: request.isInProcess === true,
+    isAbandoned: request.isAbandoned,
     header: (name) => request.header(name),
     callerNow: () => request.callerNow?.() ?? caller,
   };

@@ -7,6 +7,7 @@ import type { Route } from './route.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
+import type { AuthoredCommand } from '../../src/state/command.ts';
 import { withAuthor } from '../incident/author.ts';
 
 /** A request with the route that this gateway has for it. */
@@ -29,9 +30,12 @@ export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
     refusalHere(asked) ??
     unknownFieldRefusal(request, route, ownBodyForms) ??
     handler(request, context, fresh);
-  return result.kind === 'write' && context.incidents?.keys !== undefined
-    ? withAuthor(result, request)
-    : result;
+  if (result.kind !== 'write') return result;
+  const write = context.incidents?.keys === undefined ? result : withAuthor(result, request);
+  const { isAbandoned } = request;
+  if (isAbandoned === undefined) return write;
+  const command: AuthoredCommand = { ...write.command, isAbandoned };
+  return { ...write, command };
 }
 
 /** What must pass the freshness check before `serveLocally`. Nobody is asked for a request that is refused anyway. */

@@ -14,6 +14,8 @@
 // D4. If Consul refuses an index that this replica has shown, the key is read there, so that the client's next attempt can succeed.
 //     After a rollback every index of the gateways is such a one. The write is never sent again with another index.
 
+import { refusalReply } from '../../compat/wire/refusal-reply.ts';
+import { abandoned } from '../../src/state/refusal.ts';
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -164,6 +166,10 @@ export class DualWriter {
       // A tree is deleted key by key, as this replica has it. So pending writes are committed first.
       this.#commits.now();
       await Promise.all(this.#unstored.values());
+    }
+    if (plan.request.isAbandoned?.() === true) {
+      release();
+      return refusalReply(abandoned);
     }
     let answered: Answered;
     try {

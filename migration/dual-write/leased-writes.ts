@@ -1,3 +1,5 @@
+import { refusalReply } from '../../compat/wire/refusal-reply.ts';
+import { abandoned } from '../../src/state/refusal.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import { unreachable } from '../../compat/proxy/replies.ts';
@@ -59,7 +61,11 @@ export class LeasedWrites {
   async send(
     plan: WritePlan,
   ): Promise<{ readonly kind: 'written'; readonly reply: Reply } | NotAcknowledged> {
-    const sent = await this.during(plan.rules, () => this.#context.proxy.passWhole(plan.plain()));
+    const sent = await this.during(plan.rules, async () =>
+      plan.request.isAbandoned?.() === true
+        ? ({ kind: 'refused', reply: refusalReply(abandoned) } as const)
+        : this.#context.proxy.passWhole(plan.plain()),
+    );
     if ('reply' in sent) return sent;
     if (sent.kind !== 'answer') {
       return { kind: sent.kind === 'unsent' ? 'refused' : 'unknown', reply: unreachable(sent.why) };

@@ -1,5 +1,7 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { Reply, RouteResult } from '../../compat/wire/http.ts';
+import { refusalReply } from '../../compat/wire/refusal-reply.ts';
+import { abandoned } from '../../src/state/refusal.ts';
 import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { WriteTarget } from '../consul/rules/write-target.ts';
 import { type RoutedRequest } from '../../compat/routes/serve-locally.ts';
@@ -26,6 +28,7 @@ export class WriteAdmission {
   }
 
   admit(asked: RoutedRequest, { pause, rules, targets, route }: AdmittedWrite): RouteResult | ProxiedRequest {
+    if (asked.request.isAbandoned?.() === true) return refusalReply(abandoned);
     // After the pause the other side may own the keys, so the request is routed again.
     if (pause !== undefined) return { kind: 'deferred', reply: pause.then(() => this.#answer(asked)) };
     const end = this.#underWay.begin(rules, targets);

@@ -41,6 +41,9 @@ export const pingsHeaderLine = 'x-grapevine-pings: 1\r\n';
 export const hearsRevocations = ({ protocolMax }: { readonly protocolMax: number }): boolean =>
   protocolMax > 7;
 
+/** 0.9 cannot decode the message `forward-cancel` either. */
+export const hearsCancellations = hearsRevocations;
+
 const noTimes = { count: 0, sum: 0, max: 0, zero: 0, buckets: [] };
 const noAgreement = { asked: 0, agreed: 0, unknown: 0 };
 const noBins = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1000, 2000, 5000, 10_000, 20_000, 30_000, 60_000].map(

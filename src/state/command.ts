@@ -42,8 +42,13 @@ export type Command =
   | SharingCommand
   | AclCommand;
 
-/** While the history of keys is on, a client's command names that client. */
-export type AuthoredCommand<C = Command> = C & { readonly author?: Author };
+/** A client's command. */
+export type AuthoredCommand<C = Command> = C & {
+  /** Set while the history of keys is on. */
+  readonly author?: Author;
+  /** Whether the client has left. A command that still waits is then dropped, or it could undo that client's next write. */
+  readonly isAbandoned?: (() => boolean) | undefined;
+};
 
 export type CommandOutcome =
   | KvOutcome

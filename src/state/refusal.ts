@@ -11,3 +11,8 @@ export type Refusal =
 export function refused(message: string, status: 400 | 404 | 409 | 413 | 500 = 500): Refusal {
   return { kind: 'refused', status, message };
 }
+
+/** See `AuthoredCommand.isAbandoned`. A group's earlier leader may have taken the write all the same. */
+export const abandoned = refused(
+  'the client closed its connection while its write waited, so the write was given up',
+);

@@ -28,6 +28,41 @@ function fault(
 /** Each rule of src/group/rules.ts removed, and what reads, locks, a migration and large commands need in a group. */
 export const groupFaults: readonly PlantedFault[] = [
   ...freshnessFaults,
+  fault(
+    'a write that waits for a leader is sent although its client has left',
+    'src/node/requests/forwarding.ts',
+    'pending.command.isAbandoned?.() === true) {',
+    'false) {',
+    ['sim/abandoned-writes', 'a leader'],
+  ),
+  fault(
+    'an owner carries out a waiting write whose client has left',
+    'src/node/requests/owned-commands.ts',
+    'return command.isAbandoned?.() === true;',
+    'return false;',
+    ['sim/abandoned-writes', 'restarted'],
+  ),
+  fault(
+    'a takeover of all zones takes only one',
+    'src/state/zones/commands.ts',
+    'all && each.ownerId',
+    'false && each.ownerId',
+    ['sim/split-transactions', 'as a whole'],
+  ),
+  fault(
+    'the conflicts that are left of an entry are sent as all of it',
+    'src/node/replica/log-reader.ts',
+    'entry.size ?? registersPerEntryMax',
+    'entry.size ?? 0',
+    ['sim/split-transactions', 'only conflicts'],
+  ),
+  fault(
+    'a server that cannot send keeps showing the locks of its node',
+    'compat/fleet/lock-check.ts',
+    'return cannotSend ?',
+    'return false ?',
+    ['sim/lock-holders', 'cannot send'],
+  ),
   {
     name: 'lent: late relays count after their zone was taken back',
     file: 'src/state/zones/zones.ts',

@@ -108,6 +108,7 @@ function ofRpc(names: Names, message: RpcMessage): string {
       return `see ${names.position(message.position)}`;
     case 'call':
       return callText(names, decode(message.body) as Call);
+    case 'forward-cancel':
     case 'stamps-ask':
     case 'stamps-tell':
       return '';

@@ -26,6 +26,7 @@ export class IncomingRequest implements ApiRequest {
   readonly stream: AsyncIterable<Uint8Array> | undefined;
   readonly token: string;
   readonly caller: Caller;
+  readonly isAbandoned: (() => boolean) | undefined;
   readonly #identify: (token: string) => Caller | Promise<Caller>;
 
   constructor(
@@ -39,6 +40,7 @@ export class IncomingRequest implements ApiRequest {
     token: string,
     caller: Caller,
     identify: (token: string) => Caller | Promise<Caller>,
+    isAbandoned?: () => boolean,
   ) {
     this.#req = req;
     this.method = method;
@@ -50,6 +52,7 @@ export class IncomingRequest implements ApiRequest {
     this.token = token;
     this.caller = caller;
     this.#identify = identify;
+    this.isAbandoned = isAbandoned;
   }
 
   callerNow(): Caller | Promise<Caller> {

@@ -53,7 +53,11 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   }
   const problem = lifeProblem(method) ?? (await contentProblem(method, acl));
   if (problem !== undefined) return failure(500, problem);
-  const refusal = await refusedWrite(acl, { kind: 'acl-auth-method-put', method });
+  const refusal = await refusedWrite(acl, {
+    kind: 'acl-auth-method-put',
+    method,
+    isAbandoned: request.isAbandoned,
+  });
   if (refusal !== undefined) return refusal;
   const made = getAcl(context.view, 'auth-method', method.name);
   return made === undefined

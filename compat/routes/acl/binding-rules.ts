@@ -60,7 +60,12 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   if (fields.problem !== undefined) return failure(400, `BindingRule decoding failed: ${fields.problem}`);
   const problem = await contentProblem(rule, context, acl);
   if (problem !== undefined) return failure(500, problem);
-  const refusal = await refusedWrite(acl, { kind: 'acl-binding-rule-put', rule, isNew: id === '' });
+  const refusal = await refusedWrite(acl, {
+    kind: 'acl-binding-rule-put',
+    rule,
+    isNew: id === '',
+    isAbandoned: request.isAbandoned,
+  });
   if (refusal !== undefined) return refusal;
   const made = getAcl(view, 'binding-rule', rule.id);
   return made === undefined

@@ -1,3 +1,4 @@
+import type { AuthoredCommand } from '../../../src/state/command.ts';
 import type { AclCommand, AclDelete } from '../../../src/state/acl/commands.ts';
 import { aclRange, entryOf, getAcl, type AclEntry, type AclTable } from '../../../src/state/acl/values.ts';
 import { Kind } from '../../../src/state/kinds.ts';
@@ -71,7 +72,10 @@ export function changing(
 }
 
 /** Has a command decided; answers why it was not carried out. */
-export async function refusedWrite(acl: AclPort, command: AclCommand): Promise<Reply | undefined> {
+export async function refusedWrite(
+  acl: AclPort,
+  command: AuthoredCommand<AclCommand>,
+): Promise<Reply | undefined> {
   const problem = acl.writeProblem();
   if (problem !== undefined) return failure(500, problem);
   const outcome = await acl.propose(command);

@@ -68,7 +68,12 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
     (id === '' ? undefined : lookupProblem(id)) ??
     contentProblem(policy, getAcl(context.view, 'policy', policy.id)?.value.name);
   if (problem !== undefined) return problem;
-  const refusal = await refusedWrite(acl, { kind: 'acl-policy-put', policy, isNew: id === '' });
+  const refusal = await refusedWrite(acl, {
+    kind: 'acl-policy-put',
+    policy,
+    isNew: id === '',
+    isAbandoned: request.isAbandoned,
+  });
   if (refusal !== undefined) return refusal;
   const made = getAcl(context.view, 'policy', policy.id);
   return made === undefined

@@ -61,7 +61,12 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   if (problem !== undefined) return problem;
   if (!grants.ok) return failure(500, grants.error);
   const role = { id: canonicalSessionId(id || context.newId()), name, description, ...grants.value };
-  const refusal = await refusedWrite(acl, { kind: 'acl-role-put', role, isNew: id === '' });
+  const refusal = await refusedWrite(acl, {
+    kind: 'acl-role-put',
+    role,
+    isNew: id === '',
+    isAbandoned: request.isAbandoned,
+  });
   if (refusal !== undefined) return refusal;
   const made = getAcl(context.view, 'role', role.id);
   return made === undefined

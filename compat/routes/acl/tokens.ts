@@ -269,12 +269,12 @@ async function clone(
 }
 
 async function store(
-  { query }: Pick<ApiRequest, 'query'>,
+  { query, isAbandoned }: Pick<ApiRequest, 'query' | 'isAbandoned'>,
   { view }: RouteContext,
   acl: AclPort,
   order: AclTokenPut,
 ): Promise<Reply> {
-  const refusal = await refusedWrite(acl, order);
+  const refusal = await refusedWrite(acl, { ...order, isAbandoned });
   if (refusal !== undefined) return refusal;
   const made = getAcl(view, 'token', order.token.accessorId);
   if (made === undefined) return failure(500, 'the token was deleted at the same time');

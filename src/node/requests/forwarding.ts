@@ -1,7 +1,8 @@
 import { backoffMs } from '../../kernel/backoff.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import type { AuthoredCommand, Command, CommandOutcome } from '../../state/command.ts';
-import { refused as refusedWith, type Refusal } from '../../state/refusal.ts';
+import { hearsCancellations } from '../../kernel/last-release.ts';
+import { abandoned, refused as refusedWith, type Refusal } from '../../state/refusal.ts';
 import type { ReadView } from '../../state/store.ts';
 import { upgradeAdvice } from '../../swim/member.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
@@ -15,7 +16,7 @@ import { locksOf, sessionsOf, type LockIntents } from '../sessions/lock-intents.
 import { ownerProblem, type Owner } from '../replica/owner.ts';
 import { OwnedCommands, type OwnedCommandsOptions } from './owned-commands.ts';
 import { protocolMin } from '../protocol.ts';
-import type { Forward, ForwardReply, GroupRoute } from './rpc-messages.ts';
+import type { Forward, ForwardCancel, ForwardReply, GroupRoute } from './rpc-messages.ts';
 
 type NotOwned = Extract<Refusal, { kind: 'not-owned' }>;
 
@@ -39,6 +40,9 @@ const jobMsMax = 300_000;
 
 /** On slow disks a command of a group may wait for so many flushes in a row, at this server and at others. */
 const flushesMax = 6;
+
+/** How often the commands that wait for other gateways are checked for a client that has left. */
+const abandonedEveryMs = 100;
 
 /** Retry delay while a zone's new owner has not received its grant: at first, and at most. */
 const backoff = { firstMs: 10, ceilingMs: 200 };
@@ -65,6 +69,8 @@ interface Sent {
   readonly intentsAt: readonly string[];
   /** Set where the receiver is a group. */
   readonly attempts?: Attempts;
+  /** The receiver was told that the client has left. */
+  isCancelled?: true;
 }
 
 /** A command for a group is sent once in each ballot, until a leader answers it. */
@@ -102,6 +108,7 @@ export class Forwarding {
   /** Commands for a zone whose new owner does not know of its grant yet. */
   #retries: Retry[] = [];
   #nextId: number;
+  #abandonedDueMs = Infinity;
   /** The numbers of the commands that may still be repeated, in ascending order. */
   readonly #numbers = new Set<number>();
   readonly counts = { sent: 0, received: 0, refused: 0, expired: 0, held: 0 };
@@ -113,7 +120,7 @@ export class Forwarding {
   }
 
   get nextTickMs(): number {
-    let next = this.#owned.nextMs;
+    let next = Math.min(this.#owned.nextMs, this.#abandonedDueMs);
     for (const sent of this.#pending.values()) next = Math.min(next, dueMsOf(sent));
     for (const { atMs } of this.#retries) next = Math.min(next, atMs);
     return next;
@@ -191,8 +198,14 @@ export class Forwarding {
     const { owner, refusal, nodeId } = this.#options;
     const { attempts, pending } = sent;
     if (attempts === undefined || now.monoMs >= pending.dueMs) return;
+    const hasNewLeader = (owner(sent.to)?.ballot ?? 0) > attempts.ballot;
+    if ((hasNewLeader || attempts.inDoubt === 0) && pending.command.isAbandoned?.() === true) {
+      this.#close(id, sent);
+      sent.closeIntents(attempts.inDoubt === 0, now);
+      return this.#options.answer(pending.token, abandoned);
+    }
     const to = owner(sent.to);
-    if (to !== undefined && (to.ballot ?? 0) > attempts.ballot) {
+    if (to !== undefined && hasNewLeader) {
       this.#pending.delete(id);
       this.#transmit(sent, to, now);
     } else if (to?.reachable === false && attempts.inDoubt === 0) {
@@ -204,8 +217,9 @@ export class Forwarding {
     }
   }
 
-  receive(from: Endpoint, message: Forward | ForwardReply, now: Instant): void {
-    if (message.kind === 'forward') this.#owned.serve(from, withAuthoredCommand(message), now);
+  receive(from: Endpoint, message: Forward | ForwardReply | ForwardCancel, now: Instant): void {
+    if (message.kind === 'forward') this.#owned.serve(from, message, now);
+    else if (message.kind === 'forward-cancel') this.#owned.cancel(message, now);
     else this.#receiveReply(from, message, now);
   }
 
@@ -214,7 +228,27 @@ export class Forwarding {
     this.#owned.check(now);
   }
 
+  /** Tells the owners of the commands whose clients have left. */
+  #cancelAbandoned(now: Instant): void {
+    const { owner, send, nodeId } = this.#options;
+    this.#abandonedDueMs = Infinity;
+    for (const [id, sent] of this.#pending) {
+      const { isAbandoned } = sent.pending.command;
+      if (isAbandoned === undefined || sent.isCancelled === true) continue;
+      if (!isAbandoned()) {
+        this.#abandonedDueMs = now.monoMs + abandonedEveryMs;
+        continue;
+      }
+      sent.isCancelled = true;
+      const to = owner(sent.to);
+      if (sent.attempts?.inDoubt === 0) this.#reroute(id, sent, now);
+      else if (to !== undefined && to.ballot !== 0 && hearsCancellations(to))
+        send(to.endpoint, { kind: 'forward-cancel', id, from: nodeId });
+    }
+  }
+
   tick(now: Instant): void {
+    if (now.monoMs >= this.#abandonedDueMs) this.#cancelAbandoned(now);
     for (const [id, sent] of this.#pending) {
       const { pending, to, closeIntents, attempts } = sent;
       if (now.monoMs < dueMsOf(sent) || this.#waitsLonger(sent, now)) continue;
@@ -255,6 +289,9 @@ export class Forwarding {
 
   #send(pending: Pending, now: Instant): void {
     const { owner, answer, intents, nodeId } = this.#options;
+    if (pending.command.isAbandoned?.() === true) return answer(pending.token, abandoned);
+    if (pending.command.isAbandoned !== undefined)
+      this.#abandonedDueMs = Math.min(this.#abandonedDueMs, now.monoMs + abandonedEveryMs);
     const toId = pending.refusal.owner;
     const to = owner(toId);
     const reason =
@@ -388,14 +425,6 @@ export class Forwarding {
 }
 
 const none: readonly string[] = [];
-
-/** On the wire the author is a field of the message. */
-function withAuthoredCommand(forward: Forward): Forward {
-  const { author } = forward;
-  if (author === undefined) return forward;
-  const command: AuthoredCommand<ForwardedCommand> = { ...forward.command, author };
-  return { ...forward, command };
-}
 
 function dueMsOf({ pending, attempts }: Sent): number {
   return attempts?.lateUntilMs ?? pending.dueMs;

@@ -147,9 +147,17 @@ export type CallService =
   | 'incident'
   | 'revocations';
 
+/** The client of a `Forward` has left. If the command still waits, the owner drops it. It replies in any case. */
+export interface ForwardCancel {
+  readonly kind: 'forward-cancel';
+  readonly id: number;
+  readonly from: string;
+}
+
 export type RpcMessage =
   | Forward
   | ForwardReply
+  | ForwardCancel
   | Confirm
   | ConfirmReply
   | Call
@@ -244,6 +252,7 @@ export const rpcVariants = {
     }),
   ],
   'stamps-tell': [77, struct<Omit<StampsTell, 'kind'>>({ id, stamps: list(uint(), 1024) })],
+  'forward-cancel': [78, struct<Omit<ForwardCancel, 'kind'>>({ id, from })],
 } as const;
 
 export const rpcMessage: Schema<RpcMessage> = union<RpcMessage>(rpcVariants);
