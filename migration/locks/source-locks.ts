@@ -127,6 +127,11 @@ export class SourceLocks {
     return true;
   }
 
+  /** Whether Consul has refused a holder whose session it has ended, which the gateways learn a moment later. */
+  get hasEndedHolder(): boolean {
+    return this.#refusals().some(({ why }) => why.includes('invalid session'));
+  }
+
   get isRollingBack(): boolean {
     return this.#goal !== 'keep';
   }

@@ -111,6 +111,29 @@ test('locks that are taken, released and lost while a rollback restores many oth
     plan,
   ));
 
+test('a rollback of many locks waits for the end of a session that Consul has just ended', () =>
+  play(
+    async (scene) => {
+      const { source } = scene.fleet.migration;
+      const clients = clientsOf(scene);
+      const [stays, ends, lost] = [
+        await clients.session('delete'),
+        await clients.session('delete'),
+        `${prefix}lost`,
+      ];
+      source.ask('PUT', `/v1/kv/${lost}?acquire=${ends}`, 'result');
+      await clients.cutOver(stays, keysOf('held', 120));
+      // After each reading of so many sessions, the gateways rest for half a second.
+      for (let n = 0; n < 1000; n++) source.ask('PUT', '/v1/session/create', '{"NodeChecks":[]}');
+      await scene.pass(100);
+      source.ask('PUT', `/v1/session/destroy/${ends}`);
+      expect(await clients.rollBack()).toMatchObject({ result: 'done' });
+      expect(source.entry(lost)).toBeUndefined();
+    },
+    0,
+    { ...plan, requestsPerSecondMax: 200 },
+  ));
+
 test('a rollback that is aborted before its write pause returns all locks to the keeper', () =>
   play(
     async (scene) => {

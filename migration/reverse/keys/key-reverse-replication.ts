@@ -69,6 +69,8 @@ export interface KeyReverseReplication extends MigrationPart {
 
 /** The longest write pause. */
 const handOverMs = 10_000;
+/** How long a twin may outlive its session. */
+const twinEndMs = 3000;
 
 /** `untilApplied`: resolves once all gateways have applied the step of a rule, or have had their time. */
 export function openKeyReverseReplication(
@@ -256,7 +258,9 @@ export function openKeyReverseReplication(
       locks.prepare();
       // Without time left, the coordinator has given up already.
       const isPrepared = waitMs > 0 && (await caughtUp(prefix, waitMs));
-      if (!isPrepared) locks.keep();
+      // No twin ends in the write pause.
+      if (isPrepared) await until(gateway.clock, () => !locks.hasEndedHolder, twinEndMs);
+      else locks.keep();
       return isPrepared;
     },
     handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
