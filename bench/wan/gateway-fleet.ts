@@ -19,6 +19,7 @@ export async function startGatewayFleet(setup: Setup): Promise<Fleet> {
       datacenter: 'dc1',
       encrypt: randomBytes(32).toString('base64'),
       limits: { http_max_conns_per_client: 15_000 },
+      grapevine: { auto_group: false },
       ports: { serf_wan: -1, dns: -1, grpc: -1 },
     }),
     // It holds a key.

@@ -1,4 +1,4 @@
-import { isLive, serfStatus, serverAddressOf } from '../fleet/member-status.ts';
+import { serfStatus, serverAddressOf } from '../fleet/member-status.ts';
 import type { FleetPort, MemberView } from '../fleet/fleet-port.ts';
 import { leaderAddress, shownCluster, voterTest } from '../fleet/root-zone.ts';
 import type { GatewayFacts } from '../routes/context.ts';
@@ -114,10 +114,8 @@ async function forceLeave(
   return fleet.forceLeave(name, prune);
 }
 
-/** The servers of the shown group, failed ones too, as Consul's voters. Without a group, the live gateways. */
+/** The voters, failed ones too, as in Consul. */
 function peers(fleet: FleetPort): readonly MemberView[] {
-  const { group, members } = shownCluster(fleet);
-  if (group === undefined) return members.filter(isLive);
   const isVoter = voterTest(fleet);
   return fleet.members('lan').filter(({ facts }) => isVoter(facts.id));
 }

@@ -1,13 +1,11 @@
-import { randomBytes, randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { instant } from '../../src/io/host/clock.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { startBootstrapExpect } from '../../src/runtime/bootstrap-expect.ts';
 import { nodeTimers } from '../../src/runtime/timers.ts';
-import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
-import { planGroup, spareServers } from '../../src/node/groups/group-forming.ts';
-import type { GroupCreate, GroupValue } from '../../src/state/groups.ts';
-import type { Refusal } from '../../src/state/refusal.ts';
+import type { GroupValue } from '../../src/state/groups.ts';
 import type { Store } from '../../src/state/store.ts';
+import { groupOfRegion } from './auto-group.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
 
 /** The id of a datacenter that an operator has founded after the loss of all servers. It has no migration, and never will. */
@@ -27,17 +25,6 @@ export function found({ machine }: RunningFleet, store: Store, group?: GroupValu
     machine.found(id, instant(), group);
     machine.endBatch(instant());
   });
-}
-
-/** A group of three servers of a region or, where `wanted` and the region allow it, of five. It is named after the region. */
-export function groupOfRegion(machine: GatewayMachine, region: string, wanted = 3): GroupCreate | Refusal {
-  const view = { members: machine.swim.members(), groups: machine.replica.groups };
-  const isSelf = (id: string): number => Number(id === machine.nodeId);
-  // This gateway comes first: it has the group's register, so it can begin the first election at once.
-  const spare = spareServers(view, region).toSorted((a, b) => isSelf(b.facts.id) - isSelf(a.facts.id));
-  const size = Math.min(wanted, spare.length) >= 5 ? 5 : 3;
-  const servers = spare.length < size ? [] : spare.slice(0, size).map(({ facts }) => facts.name);
-  return planGroup({ ...view, id: randomUUID(), name: region, region, servers });
 }
 
 /**

@@ -3,13 +3,18 @@ import { plural } from '../text/format.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { planGroup, spareServers } from '../../src/node/groups/group-forming.ts';
 import type { Command } from '../../src/state/command.ts';
+import type { GroupValue } from '../../src/state/groups.ts';
 import { isLive } from '../../src/swim/member.ts';
 import type { FleetOutcome, FleetRefusal, GroupPort, GroupRequest, GroupView } from './fleet-port.ts';
 import { groupViews } from './fleet-views.ts';
-import type { Clock } from '../../src/kernel/clock.ts';
+import { until, type Clock } from '../../src/kernel/clock.ts';
+import { awaitsGroup } from './auto-group.ts';
 
 /** How long a new group may take to elect its first leader, and how often that is checked. */
 const [electionMsMax, pollMs] = [15_000, 50];
+
+/** How long a command waits for a group that another gateway may be forming of the same servers. */
+const formingMsMax = 2000;
 
 const nameForm = /^[\w.-]{1,64}$/;
 
@@ -33,13 +38,25 @@ export class GossipGroups implements GroupPort {
     const { swim, replica } = this.#machine;
     if (name !== '' && !nameForm.test(name))
       return refusal(400, 'the name of a group has at most 64 letters, digits, dots, dashes and underscores');
+    const where = region || (swim.member(servers[0] ?? '') ?? swim.self).facts.region;
+    await until(this.#clock, () => !awaitsGroup(this.#machine, where), formingMsMax);
+    const formed = [...replica.groups.values()].find(
+      (each) =>
+        each.formedMs !== undefined &&
+        each.heirId === undefined &&
+        each.region === where &&
+        each.name === (name || where),
+    );
+    const isSeated = (server: string): boolean =>
+      formed?.seats.some(({ nodeId }) => nodeId === swim.member(server)?.facts.id) === true;
+    if (formed !== undefined && servers.every(isSeated)) return this.#untilLed(formed);
     const fleet = { members: swim.members(), groups: replica.groups };
     const plan = planGroup({
       ...fleet,
       id: randomUUID(),
       name,
       servers,
-      region: region || swim.self.facts.region,
+      region: where,
     });
     if (plan.kind === 'not-owned') return refusal(500, plan.reason);
     if (plan.kind === 'refused') return plan;
@@ -47,7 +64,10 @@ export class GossipGroups implements GroupPort {
       return refusal(400, `these servers are in the region ${plan.group.region}, not in ${region}`);
     const group = { ...plan.group, name: name || plan.group.region };
     const outcome = await this.#order({ ...plan, group });
-    if (outcome.kind === 'refused') return outcome;
+    return outcome.kind === 'refused' ? outcome : this.#untilLed(group);
+  }
+
+  async #untilLed(group: GroupValue): Promise<GroupView | FleetRefusal> {
     for (const dueMs = this.#clock.monoMs() + electionMsMax; this.#clock.monoMs() < dueMs;) {
       const view = this.list().find(({ id }) => id === group.id);
       if (view?.leaderId !== undefined) return view;

@@ -26,7 +26,7 @@ export function rootLeaderId(fleet: Zones): string | undefined {
 export interface ShownCluster {
   /** Those that have not left. */
   readonly members: readonly MemberView[];
-  /** Its servers are the voters. Without a group all members are. */
+  /** Its servers are the voters. Without a group only the gateway that stores the writes is. */
   readonly group: GroupView | undefined;
   readonly leaderId: string | undefined;
 }
@@ -47,8 +47,11 @@ export function shownCluster(fleet: FleetPort): ShownCluster {
 
 /** Returns whether a gateway is shown as a voter, by its node id. */
 export function voterTest(fleet: FleetPort): (nodeId: string) => boolean {
-  const seats = shownCluster(fleet).group?.seats;
-  return (id) => seats?.some(({ nodeId }) => nodeId === id) ?? true;
+  const { group, members, leaderId } = shownCluster(fleet);
+  if (group !== undefined) return (id) => group.seats.some(({ nodeId }) => nodeId === id);
+  const ownerId = rootZone(fleet)?.ownerId;
+  const voterId = members.some(({ facts }) => facts.id === ownerId) ? ownerId : leaderId;
+  return (id) => id === voterId;
 }
 
 /** How many voters may fail before there is no leader. */

@@ -1,10 +1,11 @@
+import { randomUUID } from 'node:crypto';
 import type { Pool } from '../../src/node/machine-port.ts';
 import { topic } from '../../src/state/topics.ts';
 import { isLive } from '../../src/swim/member.ts';
 import type { Endpoint } from '../../src/wire/endpoint.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import type { RunningFleet } from './gossip-fleet.ts';
-import { groupOfRegion } from './founding.ts';
+import { automatic, groupOfRegion, nextAutoGroupStep } from './auto-group.ts';
 import { nextPlacement, regionsOfGroups, type PlacementView, type ZoneRule } from './zone-placement.ts';
 
 // What a gateway does whenever the members change. Each function returns one that stops it.
@@ -38,10 +39,17 @@ export function floodWan(fleet: RunningFleet): () => void {
   });
 }
 
-/** Creates the zones of the rules, where this gateway acts for the owner of the enclosing zone (`nextPlacement`). */
-export function placeZones(fleet: RunningFleet, rules: readonly ZoneRule[], log: Log): () => void {
+/**
+ * Creates the zones of the rules, where this gateway acts for the owner of the enclosing zone (`nextPlacement`).
+ * With `autoGroup` it also does its part in forming groups (`nextAutoGroupStep`).
+ */
+export function placeZones(
+  fleet: RunningFleet,
+  { zones: rules, autoGroup }: { readonly zones: readonly ZoneRule[]; readonly autoGroup: boolean },
+  log: Log,
+): () => void {
   const { machine, loop } = fleet;
-  if (rules.length === 0) return () => undefined;
+  if (rules.length === 0 && !autoGroup) return () => undefined;
   let busy = false;
   const look = (): void => {
     if (busy) return;
@@ -67,15 +75,20 @@ export function placeZones(fleet: RunningFleet, rules: readonly ZoneRule[], log:
       regionsOfGroups(view)
         .filter((region) => !groups.some((group) => group.region === region))
         .map((region) => groupOfRegion(machine, region))
-        .find((plan) => plan.kind === 'group-create');
+        .filter((plan) => plan.kind === 'group-create')
+        .map((plan) => automatic(plan, fleet.port.clock.fleetMs()))[0] ??
+      (autoGroup ? nextAutoGroupStep(fleet, rules, randomUUID) : undefined);
     if (command === undefined) return;
     busy = true;
     loop.propose(command, (outcome) => {
       busy = false;
       if (outcome.kind === 'refused' || outcome.kind === 'not-owned') return;
-      if (command.kind === 'group-create') log.info({ group: command.group.name }, 'group created by rule');
-      else
-        log.info({ prefix: command.prefix, to: machine.ownerName(command.toNodeId) }, 'zone placed by rule');
+      if (command.kind === 'group-create') log.info({ group: command.group.name }, 'group created');
+      else {
+        const text =
+          command.kind === 'zone-place' ? 'zone placed by rule' : "zone delegated to the region's group";
+        log.info({ prefix: command.prefix, to: machine.ownerName(command.toNodeId) }, text);
+      }
       look();
     });
   };

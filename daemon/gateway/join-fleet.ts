@@ -66,7 +66,7 @@ export function joinFleet(parts: JoinParts): () => void {
     );
   }
   stops.push(
-    placeZones(fleet, config.zones, log),
+    placeZones(fleet, config, log),
     floodWan(fleet),
     fleet.port.wanNeighbour?.start() ?? (() => undefined),
     foundWithOthers(fleet, parts.store, config, log),

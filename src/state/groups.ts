@@ -36,6 +36,8 @@ export interface GroupValue {
   readonly restoreBallot?: number;
   /** The group's latest write of keys that took several batches. */
   readonly unfinished?: Unfinished;
+  /** Set if servers that had joined formed the group without a command: the fleet's time then. */
+  readonly formedMs?: number;
   /** Set once the group is dissolved: node id of the gateway that has its sessions. */
   readonly heirId?: string;
 }

@@ -116,9 +116,9 @@ describeRealConsul('the consul command line and a fleet', () => {
       /^0 Node +ID +Address +State +Voter +RaftProtocol( +Commit Index +Trails Leader By)?$/,
     );
     expect(rows.map((row) => row.split(/ {2,}/).filter((_, i) => i !== 1 && i <= 5))).toEqual([
-      ['a', '10.0.0.97:8300', 'follower', 'true', '3'],
+      ['a', '10.0.0.97:8300', 'follower', 'false', '3'],
       ['b', '10.0.0.98:8300', 'leader', 'true', '3'],
-      ['c', '10.0.0.99:8300', 'follower', 'true', '3'],
+      ['c', '10.0.0.99:8300', 'follower', 'false', '3'],
     ]);
   });
 

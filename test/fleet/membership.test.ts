@@ -51,10 +51,7 @@ describe('the members of a fleet', () => {
         expect([...(await gateway.members()).keys()].toSorted()).toEqual(['g1', 'g2', 'g3']);
         expect(await nodes(gateway)).toEqual(['g1', 'g2', 'g3']);
         expect(await gateway.json('/v1/status/leader')).toBe(leader);
-        const peers = await gateway.json<string[]>('/v1/status/peers');
-        expect(peers.toSorted()).toEqual(
-          fleet.gateways.map(({ agent }) => `127.0.0.1:${agent.ports.server}`).toSorted(),
-        );
+        expect(await gateway.json('/v1/status/peers')).toEqual([leader]);
         await gateway.untilAnswer(
           '/v1/health/service/consul?passing',
           ({ text }) => (JSON.parse(text) as unknown[]).length === 3,

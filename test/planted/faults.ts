@@ -415,6 +415,18 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: ['migration/locks/lent-lock-delays', ''],
   },
   {
+    name: 'growing site: servers that arrive later form no group',
+    file: 'compat/fleet/auto-group.ts',
+    change: ['return groups.length === 0 || unplacedZones(machine, isInRegion).length > 0;', 'return false;'],
+    caughtBy: ['sim/growing-site', 'outlives the first one'],
+  },
+  {
+    name: 'growing site: the group takes a zone that was given to one gateway',
+    file: 'compat/fleet/auto-group.ts',
+    change: ['!isPlaced(zone)', 'true'],
+    caughtBy: ['sim/growing-site', 'given to one gateway'],
+  },
+  {
     name: 'conflicts grow without a bound',
     file: 'src/io/store/sqlite/side-tables.ts',
     change: ['id - conflictsMax', '0'],

@@ -289,7 +289,11 @@ export class FleetProcess {
             ? { gossip_lan: quickProbes, gossip_wan: quickProbes }
             : patientConfig),
           ...(isGroup && { bootstrap_expect: regions.length }),
-          grapevine: { region: plan.region },
+          // Most tests are about gateways that own their zones alone.
+          grapevine: {
+            region: plan.region,
+            auto_group: isGroup === true || 'bootstrap_expect' in { ...this.#plan.config, ...plan.config },
+          },
         }),
       },
       { config: { node_name: plan.name, ...this.#plan.config, ...plan.config } },

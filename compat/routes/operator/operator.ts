@@ -197,7 +197,7 @@ export const operatorRoutes: readonly Route[] = [
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: "Shows all gateways. The servers of the root zone's group are the voters; without a group, all are.",
+    note: "Shows all gateways. The servers of the root zone's group are the voters; without a group, only its owner is.",
   },
   {
     path: '/v1/operator/raft/peer',

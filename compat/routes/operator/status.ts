@@ -32,6 +32,6 @@ export const statusRoutes: readonly Route[] = [
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: "The servers of the root zone's group. Without a group, the live gateways.",
+    note: "The servers of the root zone's group. Without a group, its owner.",
   },
 ];

@@ -159,9 +159,10 @@ describe('the leader', () => {
     expect(health.status).toBe(429);
   });
 
-  test('the peers are the gateways that are alive', async () => {
+  test('without a group, the only peer is the owner of the root zone, also when it has failed', async () => {
+    fleet.zoneList = [zoneView('', 'c', { reachable: false })];
     fleet.change('c', { state: 'failed' });
-    expect(await get('/v1/status/peers')).toEqual(['10.0.0.97:8300', '10.0.0.98:8300']);
+    expect(await get('/v1/status/peers')).toEqual(['10.0.0.99:8300']);
   });
 
   test('the Raft configuration marks the leader and omits gateways that left', async () => {
@@ -169,7 +170,7 @@ describe('the leader', () => {
     fleet.change('c', { state: 'left' });
     expect(await get('/v1/operator/raft/configuration')).toMatchObject({
       Servers: [
-        { Node: 'a', Leader: false, Voter: true },
+        { Node: 'a', Leader: false, Voter: false },
         { Node: 'b', Leader: true, Voter: true },
       ],
     });
