@@ -22,7 +22,7 @@ export class MigrationClients {
   readonly #fleet: Fleet;
   readonly #migration: Migration;
   readonly #rng: Rng;
-  /** How often each gateway has refused a lock that may have been free, as it may in the minute after a cutover. */
+  /** How often each gateway has refused a lock because its lock-delay runs at Consul, in the minute after a cutover. */
   readonly #cautious = new Map<SimGateway, number>();
   #isRunning = false;
   #values = 0;

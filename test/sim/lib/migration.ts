@@ -114,7 +114,7 @@ export class Migration {
       this.#fleet.log(`${gateway.name} says: ${text} ${JSON.stringify(fields)}`);
       if (text === 'the authority moves' && (fields as StageBegun).of === 'kv')
         this.onStage(gateway, fields as StageBegun);
-      if (text === 'a lock is not granted yet after the cutover') this.clients.wasCautious(gateway);
+      if ('why' in fields && fields.why === 'a lock-delay runs') this.clients.wasCautious(gateway);
     };
     this.#processes.set(
       gateway,
