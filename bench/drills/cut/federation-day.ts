@@ -6,6 +6,7 @@ import { must } from '../../../src/kernel/assert.ts';
 import { commandsIn } from '../../../test/support/printed-commands.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { datacenters, FederationClients } from './federation-clients.ts';
+import { restartReport } from './migration-steps.ts';
 import { Operator } from '../../../test/site/operator.ts';
 import type { Machine, Site } from '../../../test/site/site.ts';
 import type { Wan } from './wan.ts';
@@ -141,6 +142,7 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await expectGateways(day, []);
     open();
     await day.clients.whileIndexesChange(() => day.operator.script('grapevine-files/swap.sh dc1'));
+    await type(day, 'dc1', restartReport);
     await expectGateways(day, ['dc1']);
     // The files of dc2 have no token for a snapshot, and only the scripts pass the operator's. The swap asks for this one.
     assert.equal((await serverOf(day, 'dc2').api.get('/v1/snapshot')).status, 200);
