@@ -20,9 +20,6 @@ const confirmMsMax = 2000;
 
 const checkEveryMs = 500;
 
-/** A gateway that heard an owner until this long before it was declared failed could still receive. */
-const heardMsMax = 3000;
-
 /** A read with more locks in doubt asks once for each zone, and then needs the whole log of its owner. */
 const questionsMax = 64;
 
@@ -152,9 +149,9 @@ export class LockCheck {
     const confirmedAgoMs = this.#port.clock.monoMs() - Math.max(confirmedMs('key'), confirmedMs('zone'));
     const ageMs = this.#port.freshness({ kind: 'key', key }).lastContactMs;
     const failedAgoMs = this.#holders.failedAgoMs(lock);
-    const cannotSend =
-      failedAgoMs < Math.min(confirmedAgoMs, lockDelayMsMax) && ageMs < failedAgoMs + heardMsMax;
-    return cannotSend ? failedAgoMs : Math.min(ageMs, confirmedAgoMs) - Math.max(ageMsMin, delayMs);
+    const cannotSend = failedAgoMs < Math.min(confirmedAgoMs, lockDelayMsMax);
+    const byAgeMs = Math.min(ageMs, confirmedAgoMs) - Math.max(ageMsMin, delayMs);
+    return cannotSend ? Math.max(failedAgoMs, byAgeMs) : byAgeMs;
   }
 
   /** A question fails at once while the owner counts as failed. That owner gets its full time too, since it may have only stalled. */

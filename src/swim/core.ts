@@ -48,7 +48,9 @@ export class SwimCore {
   pausedMs = 0;
   /** This member is leaving, or has left: it no longer refutes that it is gone. */
   leaving = false;
-  /** When a member of this region last declared this one failed, by the clock. */
+  /** When the last long pause ended. */
+  longPauseAtMs = -Infinity;
+  /** When a member of this region last declared this one failed although it was running, by the clock. */
   declaredFailed = { incarnation: -1, atMs: -Infinity };
   /** This member has left and takes no further part. */
   stopped = false;
@@ -338,7 +340,8 @@ export class SwimCore {
   #aboutSelf(update: MemberUpdate, sender: string): void {
     const { self } = this;
     const isNewFailure = update.state === 'failed' && update.incarnation > this.declaredFailed.incarnation;
-    if (isNewFailure && this.roster.get(sender)?.facts.region === self.facts.region)
+    const wasRunning = this.nowMs - this.longPauseAtMs > this.profile.gossipToDeadMs;
+    if (isNewFailure && wasRunning && this.roster.get(sender)?.facts.region === self.facts.region)
       this.declaredFailed = {
         incarnation: update.incarnation,
         atMs: this.nowMs + this.pausedMs - update.ageMs,

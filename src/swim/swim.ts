@@ -269,6 +269,7 @@ export class Swim {
       core.counters.pauses += 1;
       if (lateMs > longPauseMs) {
         core.awareness.add(1);
+        core.longPauseAtMs = core.nowMs;
         this.#scheduler.compareSoon(100);
       }
     }
