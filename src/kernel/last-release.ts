@@ -42,7 +42,8 @@ export const hearsRevocations = ({ protocolMax }: { readonly protocolMax: number
   protocolMax > 7;
 
 /** 0.9 cannot decode the message `forward-cancel` either. */
-export const hearsCancellations = hearsRevocations;
+export const hearsCancellations = ({ protocolMax }: { readonly protocolMax: number }): boolean =>
+  protocolMax > 7;
 
 const noTimes = { count: 0, sum: 0, max: 0, zero: 0, buckets: [] };
 const noAgreement = { asked: 0, agreed: 0, unknown: 0 };

@@ -49,7 +49,7 @@ function problemOf(program: Command, line: string): string | undefined {
 test('every command that a message suggests exists, with its flags', async () => {
   const program = await buildProgram();
   // These are the name of a session, a sentence, a key's value, and inputs of hashes.
-  const lines = suggestions().filter((line) => !/^keeper|^needs Node|^canary|^gossip:/.test(line));
+  const lines = suggestions().filter((line) => !/^keeper|^needs Node|^canary|^gossip:|^host key/.test(line));
   expect(lines.length).toBeGreaterThan(30);
   expect(problemOf(program, 'migrate run -source-id x')).toBe('no flag -source-id');
   expect(

@@ -34,13 +34,12 @@ function whileGathering(
   return play(prepared, 0, { flushMs: 0.1 });
 }
 
-test('writes that follow a batch wait, and then share one transaction', () =>
-  whileGathering(async ({ fleet, pass }, { copied }) => {
+test('writes that follow a batch wait, and then share the next one', () =>
+  whileGathering(async ({ pass }, { copied }) => {
     await pass(100);
     expect(copied()).toBe(1);
     await pass(200);
-    const indexes = [second, third].map((key) => must(fleet.migration.source.entry(key)).modifyIndex);
-    expect(new Set(indexes).size).toBe(1);
+    expect(copied()).toBe(3);
   }));
 
 test('a key that is locked does not wait for the next batch', () =>

@@ -101,7 +101,14 @@ const limits: [Phase, OfKinds][] = [
   ],
   [
     'cutover',
-    { ...localReads, ...writes([1.4, 2, 9.2, 3.8]), burst: [0.4, 2, 2.8, 0.6], register: [2, 2, 7, 3.5] },
+    {
+      ...localReads,
+      ...writes([1.4, 2, 9.2, 3.8]),
+      // These keys are new, so each takes a transaction of its own.
+      cas: [2, 2, 9.2, 4.8],
+      burst: [0.4, 2, 2.8, 0.6],
+      register: [2, 2, 7, 3.5],
+    },
   ],
   [
     'final',
