@@ -151,7 +151,7 @@ export const keyTexts: Readonly<Record<string, KeyText>> = {
   'ui_config.enabled': ['As `ui`.', '`ui`'],
   'ui_config.content_path': ['As `ui_content_path`.', '`ui_content_path`'],
   'limits.http_max_conns_per_client': [
-    'Most connections from one client address, HTTP and HTTPS together. 0: no limit.',
+    'Most connections from one client address. 250 over HTTPS count as one. 0: no limit.',
     '`200`',
   ],
   'limits.https_handshake_timeout': ['How long a client may take for its TLS handshake.', '`5s`'],

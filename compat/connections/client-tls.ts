@@ -1,4 +1,4 @@
-import { X509Certificate } from 'node:crypto';
+import { constants, X509Certificate } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
   checkServerIdentity,
@@ -9,6 +9,7 @@ import {
 import { trustMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
 import { asTrustAnchors } from './authorities.ts';
 import { connectionKinds, type ConnectionKind } from './kinds.ts';
+import { ciphers } from './tls-files.ts';
 
 /** What the user has set for a connection. Certificates and the key are PEM. */
 export interface ClientTlsSettings {
@@ -36,6 +37,9 @@ export function clientTls(kind: ConnectionKind, settings: ClientTlsSettings): Co
     ...(ca !== undefined && { ca: [ca].flat().map(asTrustAnchors) }),
     // The machine may trust an intermediate authority, and `ca` may have the server's own certificate.
     allowPartialTrustChain: true,
+    ciphers,
+    // Go never renegotiates, and so also connects to servers that lack secure renegotiation.
+    secureOptions: constants.SSL_OP_LEGACY_SERVER_CONNECT | constants.SSL_OP_NO_RENEGOTIATION,
     ...(cert !== undefined && { cert }),
     ...(key !== undefined && { key }),
     ...(minVersion !== undefined && { minVersion }),

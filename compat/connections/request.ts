@@ -27,15 +27,8 @@ export async function beginRequest(
   wrap = (socket: Duplex): Duplex => socket,
 ): Promise<ClientRequest> {
   const { signal, path, headers } = head;
-  const begin = (socket: Duplex, changes?: Partial<Head>): ClientRequest => {
-    try {
-      const place = { host: to.host, port: to.port, defaultPort: to.tls ? 443 : 80 };
-      return request({ ...place, ...head, ...changes, createConnection: () => wrap(socket) });
-    } catch (error) {
-      socket.destroy();
-      throw error;
-    }
-  };
+  const begin = (socket: Duplex, changes?: Partial<Head>): ClientRequest =>
+    requestOn(socket, to, { ...head, ...changes }, wrap);
   if (to.tls) return begin(await dial(kind, to, signal));
   const proxy = to.proxy ?? chooseProxy(kind, 'http', to);
   if (proxy === undefined) return begin(await open(to, undefined, signal));
@@ -47,6 +40,22 @@ export async function beginRequest(
       ? [...headers, ...Object.entries(login).flat()]
       : { ...headers, ...login },
   });
+}
+
+/** As `beginRequest`, on a connection that is open. */
+export function requestOn(
+  socket: Duplex,
+  to: Destination,
+  head: Head,
+  wrap: (socket: Duplex) => Duplex,
+): ClientRequest {
+  try {
+    const place = { host: to.host, port: to.port, defaultPort: to.tls ? 443 : 80 };
+    return request({ ...place, ...head, createConnection: () => wrap(socket) });
+  } catch (error) {
+    socket.destroy();
+    throw error;
+  }
 }
 
 export interface UrlRequest {

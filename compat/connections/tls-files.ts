@@ -1,10 +1,13 @@
 import { readFileSync } from 'node:fs';
-import { createSecureContext, type SecureVersion } from 'node:tls';
+import { createSecureContext, DEFAULT_CIPHERS, type SecureVersion } from 'node:tls';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { AgentTlsConfig } from '../config/agent-config.ts';
 import { asTrustAnchors } from './authorities.ts';
 import { filesIn } from './authority-files.ts';
+
+/** Node's ciphers, with RSA keys from 1,024 bits as in Go. Node 24 by itself refuses those below 2,048. */
+export const ciphers = `${DEFAULT_CIPHERS}:@SECLEVEL=1`;
 
 /** Certificates as they were read, as options for Node's TLS. */
 export interface TlsFiles {
@@ -13,6 +16,7 @@ export interface TlsFiles {
   /** Unset: the authorities of the machine. */
   readonly ca?: string[];
   readonly minVersion: SecureVersion;
+  readonly ciphers: string;
 }
 
 /** Reads the files and checks that they fit together. `purpose` names them in the error. @throws StartupError */
@@ -25,6 +29,7 @@ export function readTlsFiles(config: AgentTlsConfig, purpose: string): TlsFiles 
       : {}),
     ...(ca && { ca }),
     minVersion,
+    ciphers,
   };
   try {
     createSecureContext(files);

@@ -71,6 +71,7 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
     connectionsPerClientMax: config.limits.httpConnsPerClientMax,
     headerBytesMax: config.http.headerBytesMax,
     onUnreadable: (error, from) => log.debug({ err: error, from }, 'Request cannot be read'),
+    onRefusedHandshake: (reason) => log.warn({ reason }, 'TLS handshake of a client has failed'),
     requestLog: {
       wanted: () => log.isLevelEnabled('debug'),
       write: (facts) => log.debug(facts, 'Request finished'),

@@ -39,11 +39,16 @@ export class TestAuthority {
     return this.#sign(this.#pair(name), name, extensions);
   }
 
-  #sign(pair: CertificatePair, name: string, lines: string): CertificatePair {
+  /** A certificate with an RSA key of this size. */
+  issueRsa(name: string, bits: number): CertificatePair {
+    return this.#sign(this.#pair(name), name, 'subjectAltName=IP:127.0.0.1', ['-newkey', `rsa:${bits}`]);
+  }
+
+  #sign(pair: CertificatePair, name: string, lines: string, kind?: readonly string[]): CertificatePair {
     const request = join(this.directory, `${name}.csr`);
     const extensions = join(this.directory, `${name}.ext`);
     writeFileSync(extensions, `${lines}\n`);
-    openssl('req', ...newKey({ ...pair, certFile: request }), '-subj', `/CN=${name}`);
+    openssl('req', ...newKey({ ...pair, certFile: request }, kind), '-subj', `/CN=${name}`);
     openssl(
       ...['x509', '-req', '-in', request, '-out', pair.certFile, '-days', '2', '-extfile', extensions],
       ...['-CA', this.#ca.certFile, '-CAkey', this.#ca.keyFile, '-CAcreateserial', '-sha256'],
@@ -79,8 +84,8 @@ export function newEcKey(curve: string): readonly string[] {
   ];
 }
 
-function newKey({ certFile, keyFile }: CertificatePair): readonly string[] {
-  return [...newEcKey('prime256v1'), '-nodes', '-keyout', keyFile, '-out', certFile];
+function newKey({ certFile, keyFile }: CertificatePair, kind = newEcKey('prime256v1')): readonly string[] {
+  return [...kind, '-nodes', '-keyout', keyFile, '-out', certFile];
 }
 
 function openssl(...args: readonly string[]): void {

@@ -1,3 +1,4 @@
+import { TLSSocket } from 'node:tls';
 import type { Socket } from 'node:net';
 
 /** An error of Node's parser of requests, or of a connection. */
@@ -44,6 +45,17 @@ export function followsLastRequest({ code }: ClientError): boolean {
 /** Whether a TLS connection failed before its first request. */
 export function isOfTls({ code = '' }: ClientError): boolean {
   return !/^(HPE_|ERR_HTTP_)/.test(code);
+}
+
+/** Why a handshake has failed. Undefined if the client only closed the connection, as a probe of the port does. */
+export function handshakeProblem(
+  error: ClientError & { readonly reason?: string },
+  socket: Socket,
+): string | undefined {
+  const refusal = socket instanceof TLSSocket ? socket.authorizationError : undefined;
+  if (refusal) return `the client's certificate is not accepted: ${String(refusal)}`;
+  if (error.code?.startsWith('ERR_SSL_') !== true) return undefined;
+  return [socket.remoteAddress, error.reason ?? error.code].filter(Boolean).join(': ');
 }
 
 /** For a connection above the limit of its client. Newer versions of Consul answer 429, too. */

@@ -11,6 +11,7 @@ import type { Duplex } from 'node:stream';
 import {
   clientErrorAnswer,
   followsLastRequest,
+  handshakeProblem,
   isOfTls,
   isOpenedAhead,
   tooManyConnectionsAnswer,
@@ -19,6 +20,7 @@ import {
 import type { LoopStalls } from '../../../src/runtime/loop-stalls.ts';
 import { DirectRequest } from '../request/direct-request.ts';
 import type { Dispatcher, Endpoint } from '../dispatcher.ts';
+import { ConnectionLimit } from './connection-limit.ts';
 import { mendedRequest, serveMended } from './lenient-request.ts';
 import { PlainConnections, type PlainRouter } from '../plain/plain-connection.ts';
 import { logRequest, type RequestLog, type RequestTimes, timeRequest } from '../records/request-log.ts';
@@ -57,6 +59,8 @@ export interface HttpServerOptions {
   readonly refusalOf?: (req: IncomingMessage) => Promise<string | undefined>;
   /** Learns of requests that cannot be read, and from which address they came. */
   readonly onUnreadable?: (error: Error, from: string) => void;
+  /** Learns why a client's TLS handshake has failed. */
+  readonly onRefusedHandshake?: (reason: string) => void;
 }
 
 /** Time limits for clients. They are guesses, generous for slow links. */
@@ -94,11 +98,10 @@ export class HttpServer {
     TlsServer,
     { readonly address: ListenAddress; readonly requestCert: boolean }
   >();
-  #connectionsPerClientMax: number;
+  readonly #limit: ConnectionLimit;
   readonly #sockets = new Set<Socket>();
   /** The sockets on which requests are read: for HTTPS these wrap those of `#sockets`. */
   readonly #served = new Set<Socket>();
-  readonly #perClient = new Map<string, number>();
   /** How much had come of a body when it last was more than before, and the sweeps since then. */
   readonly #received = new WeakMap<Socket, { readonly bytes: number; sweeps: number }>();
   readonly #pipelines = new WeakMap<Socket, Pipeline>();
@@ -111,7 +114,7 @@ export class HttpServer {
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
-    this.#connectionsPerClientMax = options.connectionsPerClientMax;
+    this.#limit = new ConnectionLimit(options.connectionsPerClientMax);
     this.#timeouts = options.timeouts ?? timeoutsDefault;
     this.#plain = new PlainConnections(this.#routePlain, this.#timeouts.headersMs / 10);
     this.#sweep = setInterval(() => this.#watchSenders(), this.#timeouts.stalledMs / sweepsPerTimeout);
@@ -162,7 +165,7 @@ export class HttpServer {
 
   /** limits.http_max_conns_per_client. Applies to new connections. */
   set connectionsPerClientMax(limit: number) {
-    this.#connectionsPerClientMax = limit;
+    this.#limit.max = limit;
   }
 
   /**
@@ -171,7 +174,9 @@ export class HttpServer {
    */
   async listen(address: ListenAddress, tls?: TlsOptions): Promise<number> {
     const server = this.#createServer(tls);
-    server.on('connection', (socket: Socket) => this.#onConnection(socket, tls !== undefined));
+    server.on('connection', (socket: Socket) =>
+      this.#onConnection(socket, tls !== undefined, tls ? 'https' : 'plain'),
+    );
     const port = await bind(server, address);
     if (tls !== undefined) this.#keepForRenewal(server, address, port, tls);
     return port;
@@ -186,6 +191,7 @@ export class HttpServer {
       this.#onConnection(
         socket.on('error', () => undefined),
         true,
+        'plain',
       );
       const late = setTimeout(() => socket.destroy(), this.#timeouts.headersMs).unref();
       socket.once('data', (first: Buffer) => {
@@ -302,26 +308,22 @@ export class HttpServer {
     clearTimeout(kill);
   }
 
-  #onConnection(socket: Socket, isTls: boolean): void {
+  #onConnection(socket: Socket, isTls: boolean, countsAs: 'plain' | 'https'): void {
     this.#options.dispatcher.accepted();
     const client = socket.remoteAddress ?? '';
-    const limit = this.#connectionsPerClientMax;
-    const held = this.#perClient.get(client) ?? 0;
-    if (limit > 0 && held >= limit && client !== '') {
+    const release = this.#limit.admit(client, countsAs);
+    if (release === undefined) {
       // The system takes so short a text at once. A handshake would cost what the limit is to save.
-      if (!isTls) socket.write(tooManyConnectionsAnswer(limit));
+      if (!isTls) socket.write(tooManyConnectionsAnswer(this.#limit.max));
       this.#options.dispatcher.countRefusal('429', client);
       socket.destroy();
       return;
     }
     this.#sockets.add(socket);
     if (!isTls) this.#track(socket);
-    this.#perClient.set(client, held + 1);
     socket.on('close', () => {
       this.#sockets.delete(socket);
-      const left = (this.#perClient.get(client) ?? 1) - 1;
-      if (left === 0) this.#perClient.delete(client);
-      else this.#perClient.set(client, left);
+      release();
     });
   }
 
@@ -411,7 +413,11 @@ export class HttpServer {
   #onClientError(error: ClientError, socket: Socket): void {
     if (isOpenedAhead(error, socket) || followsLastRequest(error)) return;
     // Without a handshake nobody can be told anything.
-    if (isOfTls(error)) return void socket.destroy();
+    if (isOfTls(error)) {
+      const reason = handshakeProblem(error, socket);
+      if (reason !== undefined) this.#options.onRefusedHandshake?.(reason);
+      return void socket.destroy();
+    }
     this.#options.onUnreadable?.(error, `${socket.remoteAddress}:${socket.remotePort}`);
     // Nothing may come between the parts of an answer that is on its way.
     const isAnswering = !this.#isIdle(socket) && this.#pipelines.get(socket)?.latest.headersSent === true;

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { copyFileSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { request } from 'node:https';
 import { connect } from 'node:net';
@@ -5,6 +6,8 @@ import { join } from 'node:path';
 import { connect as connectTls, type PeerCertificate } from 'node:tls';
 import { afterAll, afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { readTls } from '../../../compat/connections/listener-tls.ts';
+import { ciphers } from '../../../compat/connections/tls-files.ts';
+import { until } from '../../support/until.ts';
 import type { TlsConfig } from '../../../compat/config/agent-config.ts';
 import { TestAuthority, type CertificatePair } from '../../support/certificates.ts';
 import { describeNeeding } from '../../support/tools.ts';
@@ -23,9 +26,12 @@ describeNeeding(['openssl'], 'a listener with TLS', () => {
   };
 
   let gateway: HttpFixture;
+  let refusals: string[];
 
   beforeEach(() => {
-    gateway = new HttpFixture({ server: { connectionsPerClientMax: 2 } });
+    refusals = [];
+    const onRefusedHandshake = (reason: string): void => void refusals.push(reason);
+    gateway = new HttpFixture({ server: { connectionsPerClientMax: 2, onRefusedHandshake } });
   });
 
   afterEach(async () => {
@@ -41,6 +47,7 @@ describeNeeding(['openssl'], 'a listener with TLS', () => {
         port,
         path,
         agent: false,
+        ciphers,
         ca: readFileSync(authority.caFile),
         ...(as === undefined ? {} : { cert: readFileSync(as.certFile), key: readFileSync(as.keyFile) }),
       });
@@ -83,6 +90,38 @@ describeNeeding(['openssl'], 'a listener with TLS', () => {
       );
       other.remove();
       expect(await ask(port, '/v1/kv/nothing', client)).toBe('404');
+    });
+
+    test('keys of 1,024 bits are taken on both sides, as by Consul', async () => {
+      const old = authority.issueRsa('old', 1024);
+      const port = await listen({ ...old, caFile: authority.caFile, verifyIncoming: true });
+      expect(await ask(port, '/v1/kv/nothing', old)).toBe('404');
+    });
+
+    test('a refused handshake is reported with its reason, and a probe of the port is not', async () => {
+      const other = new TestAuthority();
+      const port = await listen({ caFile: authority.caFile, verifyIncoming: true });
+      await once(connect({ host: '127.0.0.1', port }).end().resume(), 'close');
+      await expect(ask(port, '/v1/kv/nothing')).rejects.toThrow();
+      await until(() => refusals.length >= 1);
+      await expect(ask(port, '/v1/kv/nothing', other.issue('stranger'))).rejects.toThrow();
+      await until(() => refusals.length >= 2);
+      other.remove();
+      expect(refusals).toEqual([
+        expect.stringContaining('peer did not return a certificate'),
+        "the client's certificate is not accepted: UNABLE_TO_VERIFY_LEAF_SIGNATURE",
+      ]);
+    });
+
+    test('a client has more connections than its limit, as it had streams at Consul, and can still write without TLS', async () => {
+      const port = await listen();
+      const ca = readFileSync(authority.caFile);
+      const sockets = Array.from({ length: 20 }, () => connectTls({ host: '127.0.0.1', port, ca }));
+      await Promise.all(sockets.map((socket) => once(socket, 'secureConnect')));
+      const plain = await gateway.server.listen({ kind: 'tcp', host: '127.0.0.1', port: 0 });
+      const { status } = await fetch(`http://127.0.0.1:${plain}/v1/kv/a`, { method: 'PUT' });
+      for (const socket of sockets) socket.destroy();
+      expect(status).toBe(200);
     });
 
     test('a renewed certificate is used for new connections', async () => {
