@@ -1,7 +1,8 @@
-import type { IncomingMessage } from 'node:http';
+import type { TLSSocket } from 'node:tls';
 import { createGunzip } from 'node:zlib';
 import { authorityOf } from '../connections/choose-proxy.ts';
-import { beginRequest } from '../connections/request.ts';
+import { dial } from '../connections/dial.ts';
+import { beginRequest, requestOn } from '../connections/request.ts';
 import type { TlsFiles } from '../connections/tls-files.ts';
 import { checkTls } from './check-tls.ts';
 import { startDeadline, type Deadline } from './deadline.ts';
@@ -16,6 +17,7 @@ import {
   sendsEmptyLength,
   shownUrl,
 } from './http-redirect.ts';
+import { requestByHttp2, type CheckResponse } from './http2-request.ts';
 import { TailBuffer } from './bounded-output.ts';
 import type { Probe, ProbeResult } from './probe.ts';
 import { withLenientAnswers } from './lenient-answer.ts';
@@ -25,7 +27,7 @@ const redirectsMax = 10;
 const headerBytesMax = 10 * 1024 * 1024;
 
 /**
- * Sends one HTTP request per run, on a new connection. 2xx is passing, 429 warning, everything else critical. The
+ * Sends one HTTP request per run, on a new connection, by HTTP/2 if a server with TLS offers that. 2xx is passing, 429 warning, everything else critical. The
  * output has the status and the end of the body. Redirects are followed as by Go's client. The timeout (default 10
  * s) covers the whole run; if it passes while the body is read, the response still counts.
  */
@@ -63,7 +65,7 @@ type Run = {
 async function follow(definition: CheckDefinition, first: Hop, run: Run): Promise<ProbeResult> {
   let hop = first;
   for (let redirects = 0; ; redirects += 1) {
-    let response: IncomingMessage;
+    let response: CheckResponse;
     try {
       response = await send(definition, hop, run);
     } catch (error) {
@@ -84,7 +86,7 @@ async function send(
   definition: CheckDefinition,
   hop: Hop,
   { deadline: { signal }, agentTls }: Run,
-): Promise<IncomingMessage> {
+): Promise<CheckResponse> {
   const tls = hop.url.scheme === 'https' ? checkTls(definition, agentTls) : undefined;
   const head = {
     method: hop.method,
@@ -96,13 +98,19 @@ async function send(
     maxHeaderSize: headerBytesMax,
   };
   // No connection is kept between runs, because it would hide that the server no longer accepts new ones.
-  const request = await beginRequest('httpCheck', { ...placeOf(hop.url), tls }, head, withLenientAnswers);
+  const to = { ...placeOf(hop.url), tls, protocols: ['h2', 'http/1.1'] };
+  const socket = tls && ((await dial('httpCheck', to, signal)) as TLSSocket);
+  // With a body that is a string, Node would encode the head as UTF-8 once more.
+  const body = hop.body === '' ? undefined : Buffer.from(hop.body);
+  if (socket?.alpnProtocol === 'h2') return requestByHttp2(socket, head, body);
+  const request = socket
+    ? requestOn(socket, to, head, withLenientAnswers)
+    : await beginRequest('httpCheck', to, head, withLenientAnswers);
   return new Promise((resolve, reject) => {
     request.once('response', resolve);
     // Not `once`: the socket may fail after the response, which the reader of the body handles.
     request.on('error', reject);
-    // With a body that is a string, Node would encode the head as UTF-8 once more.
-    request.end(hop.body === '' ? undefined : Buffer.from(hop.body));
+    request.end(body);
   });
 }
 
@@ -139,7 +147,7 @@ function headersOf(hop: Hop): string[] {
 async function conclude(
   definition: CheckDefinition,
   method: string,
-  response: IncomingMessage,
+  response: CheckResponse,
   run: Run,
 ): Promise<ProbeResult> {
   const body = await readTail(response, definition, run);
@@ -152,7 +160,7 @@ async function conclude(
 }
 
 /** Reads the body to its end. An error or the timeout ends it early but does not change the status. */
-function readTail(response: IncomingMessage, definition: CheckDefinition, run: Run): Promise<string> {
+function readTail(response: CheckResponse, definition: CheckDefinition, run: Run): Promise<string> {
   const tail = new TailBuffer(run.outputBytesMax);
   const asked = Object.keys(definition.header).every((name) => name.toLowerCase() !== 'accept-encoding');
   const zipped = asked && response.headers['content-encoding'] === 'gzip';

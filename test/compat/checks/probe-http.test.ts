@@ -1,4 +1,7 @@
-import { createServer } from 'node:net';
+import { once } from 'node:events';
+import { constants, createSecureServer } from 'node:http2';
+import { createServer, type AddressInfo } from 'node:net';
+import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { type CheckDefinition, emptyCheck } from '../../../compat/checks/definition.ts';
 import { httpProbe } from '../../../compat/checks/probe-http.ts';
@@ -41,6 +44,42 @@ describeNeeding(['openssl'], 'checks over HTTP and HTTPS', () => {
       ['/799', 'critical', '799 unknown Output: said'],
     ])('a reply of %s makes the check %s', async (path, status, output) => {
       expect(await probe(base + path)).toEqual({ status, output: `HTTP GET ${base}${path}: ${output}` });
+    });
+  });
+
+  describe('a server that Consul can check', () => {
+    test('with only HTTP/2 gets the request, and its redirects and failures count', async () => {
+      const server = createSecureServer(makeCertificate('foo.test'), (req, res) => {
+        if (req.url === '/moved') return void res.writeHead(307, { location: '/echo' }).end();
+        if (req.url === '/reset') return req.stream.close(constants.NGHTTP2_INTERNAL_ERROR);
+        if (req.url === '/silent') return undefined;
+        res.statusCode = req.url === '/echo' ? 200 : 503;
+        return void text(req).then((body) =>
+          res.end(`${req.method} ${req.authority} ${req.headers['x-a']} ${body}`),
+        );
+      }).on('stream', (stream) => stream.on('error', () => undefined));
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const origin = `https://127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const header = { Host: ['web.test'], 'X-A': ['1', '2'] };
+      const run = (path: string, timeoutNs = 0) =>
+        probe(origin + path, { tlsSkipVerify: true, method: 'POST', body: 'é', header, timeoutNs });
+      const results = await Promise.all([run('/moved'), run('/down'), run('/reset'), run('/silent', 2e8)]);
+      await new Promise((resolve) => server.close(resolve));
+      expect(results).toMatchObject([
+        { status: 'passing', output: `HTTP POST ${origin}/moved: 200 OK Output: POST web.test 1, 2 é` },
+        { status: 'critical', output: expect.stringContaining(': 503 Service Unavailable Output:') },
+        { status: 'critical' },
+        { status: 'critical', output: expect.stringContaining('context deadline exceeded') },
+      ]);
+    });
+
+    test('without the extension for secure renegotiation gets on with its handshake', async () => {
+      // A ServerHello of TLS 1.2 that has no extensions. The connection ends where the certificate would follow.
+      const hello = Buffer.from(`160303002a020000260303${'07'.repeat(32)}00c02f00`, 'hex');
+      const server = await listen(createServer((socket) => socket.once('data', () => socket.end(hello))));
+      const { output } = await probe(`https://127.0.0.1:${server.port}/`);
+      await server.close();
+      expect(output).toMatch(/EOF|disconnected/);
     });
   });
 
