@@ -1,4 +1,5 @@
 import { spawn, spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
 import { oldNodeProblem } from './old-node.ts';
@@ -24,18 +25,30 @@ export async function runWithOwnNode(): Promise<void> {
   return process.platform === 'linux' ? replaceProcess(node, words) : runAsChild(node, words);
 }
 
+/**
+ * The inherited descriptors that an argument or a variable names, as the shell's `<(…)` does. They cannot be told from Node's own in
+ * another way, because Node marks them all to be closed by exec.
+ */
+function namedDescriptors(): readonly number[] {
+  const texts = [...process.argv, ...Object.values(process.env)].join(' ');
+  return Array.from(texts.matchAll(/\/(?:dev|proc\/self)\/fd\/(\d{1,4})\b/g), ([, number]) => Number(number));
+}
+
 /** systemd, `pid_file` and every signal then find the program itself. An old Node has no `process.execve`. */
 async function replaceProcess(node: string, words: readonly string[]): Promise<never> {
   const { libc, errno } = await (await import('../src/io/host/libc.ts')).openLibc();
-  // Node has marked the standard streams to be closed by exec.
   const [fcntl, setDescriptorFlags] = [libc.func('int fcntl(int, int, int)'), 2];
-  for (const descriptor of [0, 1, 2]) fcntl(descriptor, setDescriptorFlags, 0);
+  for (const descriptor of [0, 1, 2, ...namedDescriptors()]) fcntl(descriptor, setDescriptorFlags, 0);
   libc.func('int execv(const char *, const char **)')(node, [node, ...words, null]);
   throw new Error(`execv has failed with error ${errno()}`);
 }
 
 function runAsChild(node: string, words: readonly string[]): void {
-  const child = spawn(node, words, { stdio: 'inherit' });
+  const kept = [0, 1, 2, ...namedDescriptors().filter((each) => existsSync(`/dev/fd/${each}`))];
+  const stdio = Array.from({ length: Math.max(...kept) + 1 }, (_, each) =>
+    kept.includes(each) ? each : 'ignore',
+  );
+  const child = spawn(node, words, { stdio });
   // A terminal sends SIGINT to both processes, and a second one would end the program at once.
   process.on('SIGINT', () => process.stdin.isTTY || child.kill('SIGINT'));
   const signals =

@@ -86,7 +86,8 @@ export async function main(args: readonly string[]): Promise<number> {
     console.error(
       `${args[0]}: this program edits no shell profiles. See \`${programName()} help completion\`.`,
     );
-    return 1;
+    // Scripts that build images run this under `set -e`.
+    return 0;
   }
   const words = withoutHelpWord(args);
   const program = await buildProgram(words[0]);

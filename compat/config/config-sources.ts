@@ -105,10 +105,19 @@ export function parseSource(source: ConfigSource): Result<unknown, string> {
   // As in HCL's own parser, a file that starts with a brace is JSON.
   if (source.format === 'hcl' && !source.text.trimStart().startsWith('{')) return parseHcl(source.text);
   try {
-    const value: unknown = JSON.parse(source.text);
+    const value: unknown = JSON.parse(
+      source.format === 'hcl' ? withoutSpareCommas(source.text) : source.text,
+    );
     if (typeof value === 'object' && value !== null && !Array.isArray(value)) return ok(value);
     return err('the file must hold one JSON object, in braces');
   } catch (error) {
     return err(errorText(error));
   }
+}
+
+/** HCL's parser of JSON takes a comma after the last entry of a list or object. A space keeps the positions in errors. */
+function withoutSpareCommas(json: string): string {
+  return json.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"?|,(?=\s*[\]}])/g, (found) =>
+    found === ',' ? ' ' : found,
+  );
 }

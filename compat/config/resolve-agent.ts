@@ -142,6 +142,7 @@ const logLevels: Readonly<Record<string, LogLevel>> = {
   DEBUG: 'debug',
   INFO: 'info',
   WARN: 'warn',
+  WARNING: 'warn',
   ERR: 'error',
   ERROR: 'error',
 };

@@ -33,6 +33,8 @@ export function lightSelf(
         problem: link.problem ?? '',
         warning: [link.tokenProblem, unsaved(), config().plaintextProblem].filter(Boolean).join('; '),
       },
+      // Serf's score is 0 for a healthy agent, and at most 7.
+      serf_lan: { health_score: link.isAttached ? '0' : '7', members: String(link.members) },
     }),
   };
 }

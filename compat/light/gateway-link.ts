@@ -179,6 +179,9 @@ export class GatewayLink {
     return this.#attached?.tokenProblem;
   }
 
+  /** Of the datacenter. Until a gateway has told that, the agent knows only itself. */
+  members = 1;
+
   get knownGateways(): number {
     return this.#options.gateways.all.length;
   }
@@ -449,6 +452,7 @@ export class GatewayLink {
     const { onEvent, gateways, secret, log } = this.#options;
     const { tokenProblem } = this;
     this.#attached = answer;
+    this.members = answer.members ?? this.members;
     if (answer.hindrance === undefined) this.#servedMs = this.#options.ports.monoMs();
     if (answer.secret !== undefined && answer.secret !== secret?.get()) secret?.set(answer.secret);
     if (answer.keyProofs !== undefined) this.#options.keyProofs?.set(answer.keyProofs);

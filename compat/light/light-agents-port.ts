@@ -21,6 +21,8 @@ export interface LightAgentsPort {
   /** Why this gateway takes no agents now; undefined if it does. */
   readonly problem: string | undefined;
   readonly readiness: Readiness;
+  /** How many gateways and light agents the datacenter has. */
+  readonly memberCount: number;
   /** The hosts of the datacenter whose token has lost `node:write`. */
   readonly lackingToken: readonly string[];
   readonly attachments: {

@@ -74,6 +74,10 @@ export class LightAgents implements LightAgentsPort {
     return this.#stranded.size;
   }
 
+  get memberCount(): number {
+    return this.size + this.#options.gateways().size;
+  }
+
   get readiness(): Readiness {
     return {
       ...readinessFlags,

@@ -156,6 +156,8 @@ export type Answer =
       readonly events: readonly SentEvent[];
       /** The gateway cannot deliver Consul's events, so the agent forwards requests for their list. */
       readonly eventsAtSource: boolean;
+      /** How many gateways and light agents the datacenter has. */
+      readonly members?: number;
       /** During a migration heartbeats are to have `responses`. */
       readonly countsResponses?: true;
       /** For a host that has kept its node: the migration is over, and Consul is off or no longer the source. */

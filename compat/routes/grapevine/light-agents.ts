@@ -4,7 +4,6 @@ import type { LightAgentsPort } from '../../light/light-agents-port.ts';
 import { agentsPath, protocolBytesMax, type Answer } from '../../light/protocol.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
 import type { Handler, Route } from '../route.ts';
-import type { ResponseSink } from '../../wire/response-counts.ts';
 
 // The protocol of light agents: see compat/light/protocol.ts.
 
@@ -24,9 +23,13 @@ function withAgents(
       : handler(request, lightAgents, isHostListener);
 }
 
-function answered(answer: Answer | boolean | Promise<Answer | boolean>, sink?: ResponseSink): RouteResult {
+function answered(
+  answer: Answer | boolean | Promise<Answer | boolean>,
+  agents?: LightAgentsPort,
+): RouteResult {
+  const more = { members: agents?.memberCount, ...(agents?.responses && { countsResponses: true }) };
   const reply = (value: Answer | boolean): Reply =>
-    plainJson(sink && typeof value === 'object' ? { ...value, countsResponses: true } : value);
+    plainJson(typeof value === 'object' && value.kind === 'attached' ? { ...value, ...more } : value);
   return answer instanceof Promise ? { kind: 'deferred', reply: answer.then(reply) } : reply(answer);
 }
 
@@ -36,21 +39,22 @@ const ready = withAgents((_, { problem, readiness }) =>
   problem === undefined ? plainJson(readiness) : failure(503, problem),
 );
 
-const attach = withAgents(({ body }, { attachments, responses }, isHostListener) => {
+const attach = withAgents(({ body }, agents, isHostListener) => {
   const request = decodeAttach(body);
   return request.ok
-    ? answered(attachments.attach(request.value, isHostListener), responses)
+    ? answered(agents.attachments.attach(request.value, isHostListener), agents)
     : invalid(request.error);
 });
 
-const heartbeat = withAgents(({ body }, { attachments, responses }) => {
+const heartbeat = withAgents(({ body }, agents) => {
+  const { attachments, responses } = agents;
   const request = decodeHeartbeat(body);
   if (!request.ok) return invalid(request.error);
   const node = attachments.nodeOf(request.value.id);
   if (node !== undefined)
     for (const each of request.value.responses ?? [])
       responses?.add(each, { host: node.replaceAll('%', '%25') });
-  return answered(attachments.heartbeat(request.value), responses);
+  return answered(attachments.heartbeat(request.value), agents);
 });
 
 const leave = withAgents(({ body }, { attachments }) => {
