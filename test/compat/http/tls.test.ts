@@ -102,9 +102,11 @@ describeNeeding(['openssl'], 'a listener with TLS', () => {
       const other = new TestAuthority();
       const port = await listen({ caFile: authority.caFile, verifyIncoming: true });
       await once(connect({ host: '127.0.0.1', port }).end().resume(), 'close');
-      await expect(ask(port, '/v1/kv/nothing')).rejects.toThrow();
+      await expect(ask(port, '/v1/kv/nothing')).rejects.toThrow(/alert|hang up|ECONNRESET|EPIPE/);
       await until(() => refusals.length >= 1);
-      await expect(ask(port, '/v1/kv/nothing', other.issue('stranger'))).rejects.toThrow();
+      await expect(ask(port, '/v1/kv/nothing', other.issue('stranger'))).rejects.toThrow(
+        /alert|hang up|ECONNRESET|EPIPE/,
+      );
       await until(() => refusals.length >= 2);
       other.remove();
       expect(refusals).toEqual([
