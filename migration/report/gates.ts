@@ -293,8 +293,8 @@ export function stalenessGate(report: Report, limits: GateLimits): ReportFinding
       state: 'unknown',
       observed,
       why:
-        `${msText(max ?? 0)} is allowed, and writes that bypass the gateways cannot be timed more exactly. ` +
-        'Once all writers use a gateway, begin a new window with `grapevine migrate report -restart -reason TEXT`',
+        `${msText(max ?? 0)} is allowed, and some reads could not be timed more exactly, as when a gateway did not respond. ` +
+        'Wait while clients read, or begin a new window with `grapevine migrate report -restart -reason TEXT`',
     };
   });
 }

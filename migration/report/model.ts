@@ -242,7 +242,9 @@ export const reportModel = z.object({
   staleness: z
     .object({ low: quantiles, high: quantiles })
     .optional()
-    .describe('How far the copy was behind in compared reads of keys.'),
+    .describe(
+      'How far the copy was behind in compared reads of keys, since the last write that bypassed the gateways.',
+    ),
   sessions: z
     .object({
       readYourWrites: guarantee,

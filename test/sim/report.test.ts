@@ -153,6 +153,26 @@ test('the gate of staleness passes for a healthy group, and not while the copy i
   });
 });
 
+test('the gate of staleness judges the reads since the last direct write, and needs no new window', async () => {
+  await atSite(async (site) => {
+    const { fleet, other, pass } = site.scene;
+    const gate = (): Promise<Gate> => site.gate('report-staleness', 'cutover', { evidence: '1s' });
+    await pass(30_000);
+    // A host that is not swapped adds jobs and takes them. Replication never sees those, so nothing tells how old they were.
+    for (let job = 0; job < 30; job++) {
+      fleet.migration.source.put(`${prefix}jobs/${job}`, 'x');
+      await site.request(other, 'GET', `jobs/${job}`);
+      fleet.migration.source.ask('DELETE', `/v1/kv/${prefix}jobs/${job}`);
+    }
+    await pass(20_000);
+    await site.work(300);
+    expect(await gate()).toMatchObject({ state: 'green', detail: expect.stringMatching(/ of 2\d\d reads/) });
+    loseEntries(fleet, other, 4000);
+    await site.work(400);
+    expect(await gate()).toMatchObject({ state: 'red' });
+  });
+});
+
 test('lag counts only while reads are compared, and its gate passes by the time that it names', async () => {
   await atSite(async (site) => {
     const { pass } = site.scene;

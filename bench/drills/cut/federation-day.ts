@@ -6,7 +6,6 @@ import { must } from '../../../src/kernel/assert.ts';
 import { commandsIn } from '../../../test/support/printed-commands.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import { datacenters, FederationClients } from './federation-clients.ts';
-import { restartReport } from './migration-steps.ts';
 import { Operator } from '../../../test/site/operator.ts';
 import type { Machine, Site } from '../../../test/site/site.ts';
 import type { Wan } from './wan.ts';
@@ -142,7 +141,6 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await expectGateways(day, []);
     open();
     await day.clients.whileIndexesChange(() => day.operator.script('grapevine-files/swap.sh dc1'));
-    await type(day, 'dc1', restartReport);
     await expectGateways(day, ['dc1']);
     // The files of dc2 have no token for a snapshot, and only the scripts pass the operator's. The swap asks for this one.
     assert.equal((await serverOf(day, 'dc2').api.get('/v1/snapshot')).status, 200);
@@ -164,8 +162,6 @@ export const steps: Readonly<Record<string, (day: Day) => Promise<void>>> = {
     await type(day, 'dc2', 'grapevine migrate run -to dual');
     await type(day, 'dc3', 'grapevine migrate run -to shadow');
     await expectNoFindings(day, 'dc3');
-    // Until they had gateways, the others wrote to dc3 through Consul. If a read met such a write, report-staleness asks for this.
-    await type(day, 'dc3', 'grapevine migrate report -restart -reason "all datacenters have gateways"');
     await day.clients.expectFederated('after the rollback of dc2 to dual, with dc3 in shadow');
     await follow(day, /-to cutover/);
     await day.clients.expectFederated('with all in cutover');

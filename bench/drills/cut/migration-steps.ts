@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { must } from '../../../src/kernel/assert.ts';
 import type { Machine } from '../../../test/site/site.ts';
-import { isPatient } from '../../../test/support/patience.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
 import type { Day, Step } from './day.ts';
 import { inRestartOfOnlyGateway, inRestarts, inRestartsOfConsul } from './losses.ts';
@@ -30,12 +29,6 @@ export function gatewayFlags(): string {
   return typed.cutover.match(/ -(?:http-addr|ca-file|tls-server-name)[= ]\S+/g)?.join('') ?? '';
 }
 
-/**
- * Until the last swap, clients read keys that others had just written at Consul. The gate `report-staleness` cannot time those reads,
- * and asks for a new window. A patient operator skips that gate.
- */
-export const restartReport = 'grapevine migrate report -restart -reason "all hosts are swapped"';
-
 export const migrate: Step = {
   name: 'migrate',
   claim:
@@ -59,7 +52,6 @@ export const cutOver: Step = {
   isNeeded: true,
   async run(day) {
     typed.cutover = next(day, /-to cutover/);
-    if (!isPatient) await day.operator.type(`${restartReport}${gatewayFlags()}`);
     await day.operator.type(typed.cutover);
   },
 };

@@ -1,4 +1,6 @@
+import { zeroOf } from './counters.ts';
 import { Rows, type RowLists } from './rows.ts';
+import { scopeCounts } from './snapshot.ts';
 import { type EvidenceWindow, restartedBefore, restartedMs, type RuleRef } from './window.ts';
 
 /** A period as it is saved. It lasts from `fromMs` up to, and not including, `toMs`. */
@@ -88,11 +90,14 @@ export class Periods {
         const counts = (rule: RuleRef): boolean => period.fromMs >= restartedMs(window.restarts, rule);
         // Responses belong to no rule, so they count from the restart with which the window begins.
         const isEarlier = restartedBefore(window, period.fromMs);
+        const isTimed = period.fromMs >= (window.lastBypassMs ?? 0);
         return {
           ...period,
           responses: isEarlier ? [] : (period.responses ?? []),
           cells: period.cells.filter(counts),
-          scopes: period.scopes.filter(counts),
+          scopes: period.scopes
+            .filter(counts)
+            .map((each) => (isTimed ? each : { ...each, staleness: zeroOf(scopeCounts.shape.staleness) })),
         };
       })
       .filter(({ cells, scopes, responses }) => cells.length + scopes.length + responses.length > 0);

@@ -22,6 +22,8 @@ export interface EvidenceWindow {
   readonly toMs: number | null;
   /** Exact: nothing from before a restart is in the window. */
   readonly restarts: readonly WindowRestart[];
+  /** The last write that bypassed the gateways. Such writes have no known time, so the copy's staleness counts only after it. */
+  readonly lastBypassMs?: number | undefined;
 }
 
 export const allTime: EvidenceWindow = { fromMs: 0, toMs: null, restarts: [] };

@@ -14,6 +14,7 @@ export const evidenceRequestSchema = z.object({
     fromMs: count,
     toMs: count.nullable(),
     restarts: z.array(restartSchema).max(1_000).readonly(),
+    lastBypassMs: count.optional(),
   }),
   settleMs: count.max(60_000),
   withSubjects: z.boolean().optional(),
