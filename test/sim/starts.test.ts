@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { groupOfRegion } from '../../compat/fleet/auto-group.ts';
 import { startupMsMax } from '../../src/node/startup/startup-check.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -200,5 +201,41 @@ test.each(['1', '2', '3', '4', '5'])(
       isLost: false,
       isStarting: false,
     });
+  },
+);
+
+test.each(['1', '2', '3'])(
+  'a restarted group decides nothing in a zone that a far gateway has taken over, seed %s',
+  async (seed) => {
+    const [first, second] = ['00000000-0000-4000-8000-000000000001', '00000000-0000-4000-8000-000000000002'];
+    const world = await QuietFleet.start(6, 2, seed);
+    const [heir, old] = [world.at(0), world.at(1)];
+    const [far, servers] = [[0, 2, 4].map((n) => world.at(n)), [1, 3, 5].map((n) => world.at(n))];
+    const { machine } = old.process;
+    const id = '99999999-0000-4000-8000-000000000001';
+    await world.do(old, groupOfRegion(machine, machine.swim.self.facts.region, 3, id) as Command);
+    await world.pass(3000);
+    await world.do(heir, { kind: 'zone-delegate', prefix: 'x/', toNodeId: id });
+    await world.do(old, creating(second, old.name, { ttl: '' }));
+    await world.pass(1000);
+    for (const server of servers) server.crash('power cut');
+    await world.pass(30_000);
+    await world.do(heir, { kind: 'zone-takeover', prefix: 'x/', reason: 'test' });
+    await world.do(heir, creating(first, heir.name, { ttl: '' }));
+    expect(await world.do(heir, put('x/leader', '1', { kind: 'acquire', session: first }))).toMatchObject({
+      applied: true,
+    });
+
+    // The link between the regions needs longer than an election to come up.
+    for (const server of servers) {
+      world.fleet.queue.after(3000, world.cut(server, ...far));
+      world.fleet.restart(server);
+    }
+    const requests = [put('x/leader', '2', { kind: 'acquire', session: second }), put('x/order', 'paid')];
+    const outcomes = await world.result(Promise.all(requests.map((each) => world.send(old, each))));
+    const [isGranted, isAcknowledged] = outcomes.map((each) => each.kind === 'kv' && each.applied);
+    await world.pass(10_000);
+    const isLost = isAcknowledged && readReplica(heir, 'x/order').value === null;
+    expect({ isGranted, isLost }).toEqual({ isGranted: false, isLost: false });
   },
 );

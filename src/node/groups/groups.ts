@@ -36,6 +36,8 @@ export interface GroupsOptions
   extends SeatUpkeepOptions, Pick<SeatContext, 'replication' | 'holdMs' | 'random' | 'now'> {
   /** Whether the database can be trusted to vote: it is complete, and has not proved to be a restored backup. */
   readonly isReady: () => boolean;
+  /** Until the startup check is over the server votes, but does not lead: the group's zones may have been taken over. */
+  readonly isStarting: () => boolean;
   readonly newSeatId: () => string;
   readonly send: SeatContext['send'];
 }
@@ -108,7 +110,7 @@ export class Groups {
       ...options,
       multiplier: options.settings.multiplier,
       member: (nodeId) => swim.memberById(nodeId),
-      mayLead: () => this.#mayLead,
+      mayLead: () => this.#mayLead && !options.isStarting(),
       prefers: ({ nodeId }) => this.#hasMoreRoom(nodeId),
       lostSlot: () => this.abandonSeats('it lacks a write that it had acknowledged to its group'),
       leadershipChanged: ({ groupId, ballot }, isLeader) => {

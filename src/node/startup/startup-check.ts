@@ -68,8 +68,8 @@ interface LostEntries {
  *
  * A zone may also have been taken over meanwhile. The check is not over while a gateway has reported a takeover that is not here.
  *
- * At a server of a group, a majority of that group is enough. The server then takes part in the group at once, and only what it
- * logs itself waits for the other live gateways.
+ * At a server of a group, a majority of that group is enough. The server then votes in the group at once. It leads, and logs
+ * anything itself, only after the other live gateways, which alone know of a takeover if the whole group has restarted.
  */
 export class StartupCheck {
   readonly #options: StartupCheckOptions;
