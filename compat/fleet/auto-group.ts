@@ -5,6 +5,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../src/kernel/clock.ts';
+import type { Instant } from '../../src/kernel/instant.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { planGroup, spareServers } from '../../src/node/groups/group-forming.ts';
 import type { GroupCreate } from '../../src/state/groups.ts';
@@ -14,14 +15,20 @@ import type { ZoneDelegate } from '../../src/state/zones/commands.ts';
 import { readGrants, Zones, type Zone } from '../../src/state/zones/zones.ts';
 import type { ZoneRule } from './zone-placement.ts';
 
+/** Without a cut, a server's log reaches every gateway within the first time, plus `perMemberMs` for each member. */
+const [logAgeMsMax, perMemberMs] = [10_000, 150];
+
 /** What this gateway is to do next. `newId`: for a new group. Call it again whenever members, zones or groups have changed. */
 export function nextAutoGroupStep(
-  { machine, port }: { readonly machine: GatewayMachine; readonly port: { readonly clock: Clock } },
+  {
+    machine,
+    port,
+  }: { readonly machine: GatewayMachine; readonly port: { readonly clock: Clock; now(): Instant } },
   rules: readonly ZoneRule[],
   newId: () => string,
 ): GroupCreate | ZoneDelegate | undefined {
   if (!machine.isComplete || machine.isStarting) return undefined;
-  const plan = nextGroup(machine, rules, newId);
+  const plan = nextGroup(machine, rules, newId, port.now());
   return plan ? automatic(plan, port.clock.fleetMs()) : nextDelegation(machine);
 }
 
@@ -42,6 +49,7 @@ function nextGroup(
   machine: GatewayMachine,
   rules: readonly ZoneRule[],
   newId: () => string,
+  now: Instant,
 ): GroupCreate | undefined {
   const { swim, replica } = machine;
   const zoneAt = (prefix: string) => replica.zones.find((zone) => zone.prefix === prefix);
@@ -49,8 +57,14 @@ function nextGroup(
   // Another gateway may be about to create the group for such a rule.
   const isByRule = (region: string): boolean =>
     rules.some((rule) => 'region' in rule && rule.region === region && rule.group && !zoneAt(rule.prefix));
-  return [...new Set(swim.members().map(({ facts }) => facts.region))]
-    .filter((region) => awaitsGroup(machine, region) && !isByRule(region))
+  // After a cut the servers are back sooner than their logs, in which an operator may have created a group.
+  const members = swim.members();
+  const isBehind = (region: string): boolean =>
+    spareServers({ members, groups: replica.groups }, region).some(
+      ({ facts }) => (machine.ageMs(facts.id, now) ?? 0) > logAgeMsMax + perMemberMs * members.length,
+    );
+  return [...new Set(members.map(({ facts }) => facts.region))]
+    .filter((region) => awaitsGroup(machine, region) && !isByRule(region) && !isBehind(region))
     .map((region) => groupOfRegion(machine, region, 3, newId()))
     .find((plan) => plan.kind === 'group-create');
 }

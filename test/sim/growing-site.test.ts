@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import { nextAutoGroupStep } from '../../compat/fleet/auto-group.ts';
+import { groupOfRegion, nextAutoGroupStep } from '../../compat/fleet/auto-group.ts';
 import { must } from '../../src/kernel/assert.ts';
 import type { Command } from '../../src/state/command.ts';
 import type { SimGateway } from './lib/gateway.ts';
@@ -166,3 +166,27 @@ test('after the loss of a majority and a takeover, new servers form a group agai
   await grow(quiet, 2);
   expect([groupsAt(first), ownersAt(first)]).toEqual([['g0,g3,g4'], { '': 'a group' }]);
 });
+
+test.each(seeds)(
+  'seed %s: a region whose group an operator has created in a cut gets no second one',
+  async (seed) => {
+    const quiet = await startSite(seed, 2);
+    await grow(quiet, 3);
+    const [first, second] = [quiet.at(0), quiet.at(1)];
+    const { region } = second.process.machine.swim.self.facts;
+    const isThere = (gateway: unknown): boolean =>
+      quiet.fleet.gateways.indexOf(gateway as SimGateway) % 2 === 1;
+    const repair = quiet.fleet.network.cut((a, b) => isThere(a) !== isThere(b));
+    quiet.fleet.addGateway();
+    const third = quiet.fleet.addGateway();
+    await quiet.pass(1000);
+    void third.process.port.join([second.process.machine.swim.self.facts.endpoint], 'lan');
+    await quiet.pass(30_000);
+    const plan = groupOfRegion(second.process.machine, region, 3, '88888888-0000-4000-8000-000000000001');
+    expect(await quiet.do(second, plan as Command)).toEqual({ kind: 'catalog' });
+    await quiet.pass(5000);
+    repair();
+    await quiet.pass(60_000);
+    expect(first.process.port.groups.list().filter((group) => group.region === region)).toHaveLength(1);
+  },
+);
