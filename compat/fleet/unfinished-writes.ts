@@ -8,7 +8,7 @@ import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
-import { groupOrigin, readGroups, type Unfinished } from '../../src/state/groups.ts';
+import { groupOrigin, joinUnfinished, readGroups, type Unfinished } from '../../src/state/groups.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -90,12 +90,20 @@ export class UnfinishedWrites {
     const index = this.#view.tableIndex(Kind.group);
     if (index === this.#groupsIndex) return;
     this.#groupsIndex = index;
+    const before = new Map(this.#open);
     this.#open.clear();
     for (const { id, ballot, heirId, unfinished } of readGroups(this.#view).values()) {
       if (unfinished === undefined || heirId !== undefined) continue;
       const seq = this.#headOf(id);
       const isOpen = unfinished.endSeq === undefined ? unfinished.ballot === ballot : seq < unfinished.endSeq;
-      if (isOpen) this.#open.set(id, { unfinished, head: { seq, sinceMs: this.#clock.monoMs() } });
+      if (!isOpen) continue;
+      // The mark of the next write may overtake entries of the last one.
+      const hasGap = seq < (this.#view.get(Kind.group, id)?.seq ?? 0);
+      const keys = joinUnfinished([unfinished, (hasGap && before.get(id)?.unfinished) || {}]);
+      this.#open.set(id, {
+        unfinished: { ...unfinished, ...keys },
+        head: { seq, sinceMs: this.#clock.monoMs() },
+      });
     }
   }
 

@@ -79,6 +79,13 @@ export interface Unfinished {
 
 export type UnfinishedKeys = Omit<Unfinished, 'ballot' | 'endSeq'>;
 
+export function joinUnfinished(marks: readonly Partial<UnfinishedKeys>[]): UnfinishedKeys {
+  const all = (field: keyof UnfinishedKeys): string[] => [
+    ...new Set(marks.flatMap((mark) => mark[field] ?? [])),
+  ];
+  return { prefixes: all('prefixes'), keys: all('keys'), sessions: all('sessions') };
+}
+
 /** The origin of a group's log. It never changes, since a majority knows the log's head. */
 export function groupOrigin(id: string): OriginId {
   return id.replaceAll('-', '') as OriginId;

@@ -121,6 +121,27 @@ test.each<[string, Command]>([
   expect([isPartial, status]).toEqual([true, 404]);
 });
 
+test.each([0, 200])('it also waits if a second large deletion follows %i ms later', async (afterMs) => {
+  const { quiet } = world;
+  for (const folder of ['few', 'more'])
+    for (let from = 100; from < 400; from += 100) {
+      const ops = Array.from({ length: 100 }, (__, n) => kvOp('set', `${folder}/${from + n}`));
+      await quiet.do(world.actor(eu), { kind: 'txn', ops });
+    }
+  await quiet.pass(2000);
+  const far = must(world.of(us)[0]);
+  const http = world.httpAt(far);
+  delayEntry(far, 'few/399', 1000);
+  void quiet.send(world.actor(eu), { kind: 'kv-delete-tree', prefix: 'few/' });
+  if (afterMs > 0) await quiet.pass(afterMs);
+  await quiet.do(world.actor(eu), { kind: 'kv-delete-tree', prefix: 'more/' });
+  await quiet.pass(300);
+  const few = [...far.store.live(Kind.kv)].filter(({ key }) => key.startsWith('few/')).length;
+  const isPartial = few > 0 && few < 300;
+  const { status } = await quiet.result(http('GET', '/v1/kv/few/?keys'));
+  expect([isPartial, status]).toEqual([true, 404]);
+});
+
 test('a failover in the middle shows no part either', async () => {
   const leader = world.actor(eu);
   const standby = must(world.of(eu).find((each) => each !== leader));
