@@ -1,4 +1,6 @@
 import { hash, randomUUID } from 'node:crypto';
+import { refusalReply } from '../../compat/wire/refusal-reply.ts';
+import { abandoned } from '../../src/state/refusal.ts';
 import { isJsonObject, type JsonObject } from '../../compat/wire/go-json.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
@@ -119,6 +121,7 @@ export class TermCheckedTxns {
         }
         checks.push(outcome.check);
       }
+      if (plan.request.isAbandoned?.() === true) return { kind: 'refused', reply: refusalReply(abandoned) };
       const restored = this.#restored(plan);
       const behind: SetOp[] = [
         ...restored.map(({ key, term }) => ({ key, value: String(term) })),

@@ -91,8 +91,13 @@ export class TxnBatches {
     }
     try {
       const ops = batch.flatMap(({ plan }) => plan.ops ?? []);
-      const outcome = await this.#sendTxn({ ...first.plan, ops });
-      if (outcome.kind === 'failed' || outcome.kind === 'no-txn') {
+      const isAbandoned = (): boolean => batch.some(({ plan }) => plan.request.isAbandoned?.() === true);
+      const outcome = await this.#sendTxn({ ...first.plan, ops, request: { isAbandoned } });
+      if (
+        outcome.kind === 'failed' ||
+        outcome.kind === 'no-txn' ||
+        (outcome.kind === 'refused' && isAbandoned())
+      ) {
         for (const { plan, resolve } of batch) resolve(this.#sendTxn(plan));
         return;
       }

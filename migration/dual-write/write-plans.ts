@@ -48,6 +48,7 @@ export interface TxnPlan {
   readonly ops: readonly string[] | undefined;
   readonly targets: readonly WriteTarget[];
   readonly deletes: boolean;
+  readonly request: Pick<ApiRequest, 'isAbandoned'>;
 }
 
 /** One write of a client: what is sent, what it may change, and how it is answered. */

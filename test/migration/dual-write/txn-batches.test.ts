@@ -1,4 +1,8 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { connect } from 'node:net';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { failure } from '../../../compat/wire/http.ts';
+import { TxnBatches } from '../../../migration/dual-write/txn-batches.ts';
+import type { WritePlan } from '../../../migration/dual-write/write-plans.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { decodeKv } from '../../../src/state/values.ts';
 import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
@@ -7,8 +11,10 @@ import { FakeServer } from '../fake-consul/server.ts';
 
 let source: FakeServer;
 let migrating: MigratingGateway;
+let isTermKeyHeld: boolean;
 
 beforeEach(async () => {
+  isTermKeyHeld = false;
   source = await new FakeServer().open();
   const phases = new FakePhases(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'app/', 'dual', { term: 3 }));
   migrating = await new MigratingGateway(source.address, phases).open();
@@ -38,6 +44,7 @@ const holdTermKey = (): ((bend?: typeof source.bend) => void) => {
   let go: (bend: typeof source.bend) => void = () => {};
   source.bend = ({ method, url }, res) => {
     if (method !== 'GET' || !url.startsWith('/v1/kv/_gw/term/')) return undefined;
+    isTermKeyHeld = true;
     go = (bend) => {
       source.bend = bend;
       res.writeHead(404, { 'X-Consul-Index': '5', 'X-Consul-KnownLeader': 'true' }).end();
@@ -85,4 +92,36 @@ test('writes that share a transaction with one that the source denies succeed', 
   await migrating.settled();
   expect(names.map((name) => source.entries.has(name))).toEqual([true, true, false, true, true, true]);
   expect(names.map(stored)).toEqual(['x', 'x', undefined, 'x', 'x', 'x']);
+});
+
+test('a write whose client leaves while it waits for the term key is not sent to Consul', async () => {
+  const { interceptor } = migrating.requests;
+  const go = holdTermKey();
+  const intercept = jest.spyOn(interceptor, 'intercept');
+  const socket = connect(migrating.http.port, '127.0.0.1');
+  socket.write('PUT /v1/kv/app/left HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx');
+  await until(() => isTermKeyHeld);
+  socket.resetAndDestroy();
+  await until(() => intercept.mock.calls.some(([request]) => request.isAbandoned?.() === true));
+  go();
+  await migrating.settled();
+  expect(stored('app/left')).toBeUndefined();
+}, 10_000);
+
+test('the writes that shared a transaction with such a write are sent again', async () => {
+  const refused = { kind: 'refused', reply: failure(500, 'the client has left') } as const;
+  const batches = new TxnBatches(migrating.gateway.clock, async ({ request }) =>
+    request.isAbandoned?.() === true ? refused : { kind: 'done', results: [], deletedIndex: 0 },
+  );
+  const send = (hasLeft: boolean) =>
+    batches.send({
+      token: '',
+      rules: [ruleOf('kv', 'app/', 'dual')],
+      ops: ['{}'],
+      shares: true,
+      request: { isAbandoned: () => hasLeft },
+    } as unknown as WritePlan);
+  // The first one goes alone.
+  const outcomes = await Promise.all([false, false, true, false].map(send));
+  expect(outcomes.map(({ kind }) => kind)).toEqual(['done', 'done', 'refused', 'done']);
 });
