@@ -313,7 +313,8 @@ export class SourceLocks {
   prepare(): void {
     const kept = this.#keptKeys().map((key) => {
       const here = this.#here(key);
-      return { key, lockIndex: here?.lockIndex ?? 0, valueBytes: here?.value.length ?? 0 };
+      const { session, lockIndex } = here ?? free;
+      return { key, lockIndex, isFree: session === '', valueBytes: here?.value.length ?? 0 };
     });
     this.#paused = new Set(pausedLocks(kept));
     // The keeper takes the kept locks without waiting for other gateways from here on, also after an abort.

@@ -68,6 +68,31 @@ test('a cutover with more held keys than fit into a write pause can be rolled ba
     plan,
   ));
 
+test('among many held locks, a client of Consul gets no free one before the write pause of a rollback', () =>
+  play(
+    async (scene) => {
+      const { source } = scene.fleet.migration;
+      const clients = clientsOf(scene);
+      const [id, stranger] = [await clients.session('release'), await clients.session('release')];
+      const [released, deleted] = [`${prefix}released`, `${prefix}deleted`];
+      await clients.cutOver(id, [...keysOf('held', 120), released, deleted]);
+      clients.put(`/v1/kv/${released}?release=${id}`, '');
+      clients.put('/v1/txn', JSON.stringify([{ KV: { Verb: 'delete', Key: deleted } }]));
+      await scene.pass(1000);
+      let holders: unknown;
+      scene.fleet.migration.onStage = (_, { stage }) => {
+        if (stage !== 'hold') return;
+        for (const key of [released, deleted])
+          source.ask('PUT', `/v1/kv/${key}?acquire=${stranger}`, 'result');
+        holders = [released, deleted].map(clients.isKept);
+      };
+      const { result } = await clients.rollBack();
+      expect([holders, result]).toEqual([[true, true], 'done']);
+    },
+    0,
+    plan,
+  ));
+
 test('locks that are taken, released and lost while a rollback restores many others arrive at Consul as they are', () =>
   play(
     async (scene) => {
