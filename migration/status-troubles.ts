@@ -84,7 +84,12 @@ function fleetProblems(status: StatusBody): readonly MigrationProblem[] {
       otherCluster &&
         `another cluster responds at Consul's address (${otherCluster.found}), and nothing is replicated until that is settled`,
     ]),
-    ...problemsOf('consul', [trouble && `the connection to Consul has a problem: ${trouble}`]),
+    ...problemsOf('consul', [
+      trouble && `the connection to Consul has a problem: ${trouble}`,
+      status.settings?.isCleanupOff &&
+        "Consul's autopilot removes no dead servers. After the last server's swap, run " +
+          '`consul operator autopilot set-config -cleanup-dead-servers=true`',
+    ]),
     ...problemsOf(
       'gateway',
       gateways.map(

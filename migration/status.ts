@@ -87,6 +87,8 @@ export interface SettingsStatus {
   readonly isPending: boolean;
   /** Consul's server has a default token, and clients of the gateways now lack its permissions. */
   readonly lostDefaultToken: boolean;
+  /** At a swapped server, autopilot's cleanup was turned off through the API, as a swap may advise. */
+  readonly isCleanupOff?: true;
 }
 
 /** How far the hosts are swapped. */

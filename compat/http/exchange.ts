@@ -31,6 +31,8 @@ export interface HttpResponse {
   isForwarded?: boolean;
   /** The request that this responds to, once its token is resolved. */
   asked?: Pick<ApiRequest, 'token' | 'caller' | 'body'> | undefined;
+  /** See `Route.statusShowsHealth`. It is set once the request has passed all limits. */
+  statusShowsHealth?: true;
   /** Where a refusal is counted. */
   counted?: ClientRow | undefined;
   /** Is shown the headers, and a body that is sent in one piece, which may be compressed. */

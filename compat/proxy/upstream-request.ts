@@ -16,6 +16,8 @@ export interface UpstreamRequest {
   readonly blocksMs: number | undefined;
   /** Who asks, for taking turns. It is not sent. */
   readonly client?: string;
+  /** See `Route.statusShowsHealth`. */
+  readonly statusShowsHealth?: true;
 }
 
 /** The client's headers that mean something to Consul. */

@@ -77,6 +77,8 @@ export interface Route<Context = RouteContext> {
   readonly enterprise?: EnterpriseParameters;
   /** Whether Consul answers `?cached` from its agent's cache here. The answer then has the header X-Cache. */
   readonly cached?: boolean;
+  /** Its statuses 429 and 503 tell the health of a service or of the servers. They are results, and no refusals. */
+  readonly statusShowsHealth?: true;
   /** The right without which the endpoint is refused. Left out: its handler looks at rights, or there are none to have. */
   readonly guard?: Guard<Context>;
   /** The agent's recovery token does for it (`acl.tokens.agent_recovery`), also while the source is silent. */

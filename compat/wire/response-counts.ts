@@ -56,7 +56,9 @@ export const outcomes: readonly string[] = [
 /** The outcome of a transaction that got 409 because its keys have two owners. No light agent responds so by itself. */
 export const twoOwners = 'two-owners';
 
-export function outcomeOf(status: number): string {
+/** `showsHealth`: see `Route.statusShowsHealth`. */
+export function outcomeOf(status: number, showsHealth = false): string {
+  if (showsHealth && (status === 429 || status === 503)) return 'ok';
   return status < 400 ? 'ok' : (statusOutcomes.get(status) ?? (status < 500 ? '4xx' : '5xx'));
 }
 

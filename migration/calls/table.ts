@@ -70,6 +70,7 @@ const consulSettings = z.discriminatedUnion('kind', [
     allDepartures: z.array(z.object({ key: label, value: z.string() })).readonly(),
     apiPorts,
     hasDefaultToken: z.boolean(),
+    isCleanupOff: z.boolean().optional(),
   }),
   /** `hidden`: asking again does not help. */
   z.object({ kind: z.enum(['hidden', 'silent']), why: z.string() }),

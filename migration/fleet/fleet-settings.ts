@@ -74,6 +74,7 @@ export async function compareSettings(
   const refuses = told.some(([, { resolvesConsul }]) => resolvesConsul);
   return {
     ...(ports.length > 0 && { closedPorts: { ports, refuses } }),
+    ...(consul.isCleanupOff === true && { isCleanupOff: true }),
     missing,
     advised,
     unchecked,

@@ -248,7 +248,13 @@ export async function planMigration(
   ];
   const left = [
     ...gates.filter((gate) => !unfit.includes(gate)).map(lineOf),
-    ...(await uncopiedState(context.consul, context.settings.autopilot ?? autopilotDefaults)).map(nameless),
+    ...(
+      await uncopiedState(
+        context.consul,
+        context.settings.autopilot ?? autopilotDefaults,
+        context.settings.server !== undefined,
+      )
+    ).map(nameless),
     ...(await tried('the fields of the catalog', () => unkeptLines(reader, { sessions, queries }), [])),
   ];
   const lines = (form: keyof Naming): Plan['redacted'] => ({

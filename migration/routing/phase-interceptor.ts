@@ -45,6 +45,8 @@ import { CopyAge } from './copy-age.ts';
 import { KeyRouter } from './key-router.ts';
 import { QueryRouter } from './query-router.ts';
 import { replyOf } from './replies.ts';
+import { autopilotPaths, worseHealth } from './autopilot-health.ts';
+import { isFinished } from '../ports/is-over.ts';
 import { SourcePass } from './source-pass.ts';
 import { UnsupportedCalls } from './unsupported-calls.ts';
 import { RequestsUnderWay } from './under-way.ts';
@@ -269,8 +271,16 @@ export class PhaseInterceptor implements Interceptor {
       case 'event':
         return this.#hosts.event(asked);
       case 'rest':
-        return this.#source.passUnruled(asked);
+        return this.#autopilot(asked) ?? this.#source.passUnruled(asked);
     }
+  }
+
+  #autopilot(asked: RoutedRequest): Routed {
+    const { request, route } = asked;
+    const { proxy } = this.#context;
+    if (!autopilotPaths.has(route.path) || proxy === undefined || isFinished(this.#context)) return undefined;
+    const own = this.#answer(asked, serveLocally(asked));
+    return { kind: 'deferred', reply: worseHealth(request, proxy, own, this.#source.decidesAny) };
   }
 
   /** While the gateways are authoritative for all keys, they make a session while Consul is out. It cannot roll back, so a refusal of Consul stands. */

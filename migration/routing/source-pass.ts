@@ -85,7 +85,8 @@ export class SourcePass {
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
     const gone = new AbortController();
     const cancel = (): void => gone.abort();
-    const upstream = upstreamRequest(request, proxy.highestIndexAt(request.path));
+    const plain = upstreamRequest(request, proxy.highestIndexAt(request.path));
+    const upstream = asked.route.statusShowsHealth ? ({ ...plain, statusShowsHealth: true } as const) : plain;
     const startedMs = gateway.clock.monoMs();
     const near = isTrial(this.#context) ? undefined : nearOwnNode(request, gateway);
     const passed =

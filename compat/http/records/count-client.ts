@@ -38,8 +38,13 @@ export function countEarlyRefusal(counts: ClientCounts | undefined, { req }: Exc
     countResponses(counts, { kind, outcome: outcomeOf(status), count: 1 }, hostOf(req));
 }
 
-export function countReply({ counted }: HttpResponse, status: number, body: unknown): void {
+export function countReply(
+  { counted, statusShowsHealth }: HttpResponse,
+  status: number,
+  body: unknown,
+): void {
   if (counted === undefined || status < 400 || status === 404) return;
+  if (outcomeOf(status, statusShowsHealth) === 'ok') return;
   const isDenied =
     status === 409 && (typeof body === 'string' || body instanceof Uint8Array) && isDeniedTxn(body);
   countOutcome(counted, isDenied ? '403' : outcomeOf(status), 1);

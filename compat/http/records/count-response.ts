@@ -75,7 +75,11 @@ export function countResponse(sink: ResponseSink | undefined, { req, res }: Exch
     const response = {
       kind,
       outcome:
-        res.headersSent && res.writableFinished ? (isSplit ? twoOwners : outcomeOf(res.statusCode)) : 'left',
+        res.headersSent && res.writableFinished
+          ? isSplit
+            ? twoOwners
+            : outcomeOf(res.statusCode, res.statusShowsHealth)
+          : 'left',
       by: res.isForwarded === true ? 'consul' : 'gateway',
       fromMs: waits ? null : timeClassOf(tookMs),
       count: 1,

@@ -106,12 +106,14 @@ export const agentHealthRoutes: readonly AgentRoute[] = [
     path: '/v1/agent/health/service/id/',
     methods: { GET: ofThisAgent(healthById) },
     common: 'none',
+    statusShowsHealth: true,
     state: 'same',
   },
   {
     path: '/v1/agent/health/service/name/',
     methods: { GET: ofThisAgent(healthByName) },
     common: 'none',
+    statusShowsHealth: true,
     state: 'same',
   },
 ];

@@ -234,10 +234,11 @@ export const operatorRoutes: readonly Route[] = [
     path: '/v1/operator/autopilot/health',
     guard: needsOperator,
     methods: { GET: autopilotHealth },
+    statusShowsHealth: true,
     common: 'dc',
     enterprise: 'ignored',
     state: 'differs',
-    note: 'Healthy (200, else 429) while all gateways are alive and the owner of the root zone can be reached.',
+    note: 'Healthy (200, else 429) while all gateways are alive and the owner of the root zone can be reached. Until `finish` it shows the worse of Consul and the gateways.',
   },
   {
     path: '/v1/operator/autopilot/state',

@@ -23,6 +23,9 @@ export async function readConsulSettings(consul: Consul, isSwapped = false): Pro
     allDepartures: departures,
     apiPorts: apiPortsOf(self.fields),
     hasDefaultToken: await hasDefaultToken(consul),
+    ...(isSwapped &&
+      self.fields('AutopilotCleanupDeadServers') !== false &&
+      (await isCleanupOff(consul)) && { isCleanupOff: true }),
   };
 }
 
@@ -31,6 +34,11 @@ export async function readApiSettings(consul: Consul): Promise<ApiSettings | und
   const [body, datacenters] = await Promise.all([read(consul, '/v1/agent/self'), readDatacenters(consul)]);
   const self = body.ok ? agentSelfOf(body.value.toString()) : undefined;
   return self && apiSettingsOf(self.fields, !datacenters.ok || datacenters.value.length > 1);
+}
+
+async function isCleanupOff(consul: Consul): Promise<boolean> {
+  const body = await read(consul, '/v1/operator/autopilot/configuration');
+  return body.ok && /"CleanupDeadServers":\s*false/.test(body.value.toString());
 }
 
 /** Consul's settings never show whether there is a default token. But a request without a token gets it. */

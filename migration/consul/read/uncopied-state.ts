@@ -7,20 +7,27 @@ import { read, readList, type Reading } from './inventory.ts';
 type Asked = Pick<Consul, 'ask'>;
 
 /** A line for each table that is not copied and not empty, or cannot be read. `autopilot`: the settings that the gateways have. */
-export async function uncopiedState(consul: Asked, autopilot: Autopilot): Promise<readonly string[]> {
+export async function uncopiedState(
+  consul: Asked,
+  autopilot: Autopilot,
+  isSwapped = false,
+): Promise<readonly string[]> {
   const lines = await Promise.all([
-    autopilotLines(consul, autopilot),
+    autopilotLines(consul, autopilot, isSwapped),
     coordinateLines(consul),
     authorityLines(consul),
   ]);
   return lines.flat();
 }
 
-async function autopilotLines(consul: Asked, own: Autopilot): Promise<readonly string[]> {
+async function autopilotLines(consul: Asked, own: Autopilot, isSwapped: boolean): Promise<readonly string[]> {
   const body = await read(consul, '/v1/operator/autopilot/configuration');
   const stored = body.ok ? decodeObject(body.value.toString()) : body;
   if (!stored.ok) return [`autopilot's settings are not copied, and could not be read: ${stored.error}`];
-  const changes = autopilotDifferences(stored.value ?? {}, own);
+  // A swap may advise to turn the cleanup off for a while. The status reminds of that.
+  const changes = autopilotDifferences(stored.value ?? {}, own).filter(
+    (line) => !isSwapped || line !== 'cleanup_dead_servers = false',
+  );
   return changes.length === 0
     ? []
     : [

@@ -24,7 +24,11 @@ describeRealConsul('clients without an agent notice no migration in place', () =
     site = await InPlaceSite.start();
     for (const ID of ['a', 'b']) await register('sync', { Service: { ID, Service: 'synced' } });
     await place();
-    await api().json(autopilot, { ...(await api().json<object>(autopilot)), CleanupDeadServers: false });
+    await api().json(autopilot, {
+      ...(await api().json<object>(autopilot)),
+      CleanupDeadServers: false,
+      MaxTrailingLogs: 300,
+    });
     const query = { Name: 'guarded', Token: site.fleet.tokens.root, Service: { Service: 'synced' } };
     await api().ask('POST', '/v1/query', JSON.stringify(query));
     await eventually(async () => (await api().get('/v1/coordinate/node/sync')).status === 200);
@@ -36,10 +40,21 @@ describeRealConsul('clients without an agent notice no migration in place', () =
     expect(said).toMatch(/It has acl:write/);
     await Promise.all(site.servers.map((server) => server.startGateway()));
     for (const server of site.servers) await server.move('-take-ports');
-    for (const text of [said, (await site.command(['migrate', 'plan'])).stdout]) {
-      expect(text.replaceAll(/\s+/g, ' ')).toContain('autopilot { cleanup_dead_servers = false }');
-      expect(text.replaceAll(/\s+/g, ' ')).toContain('the coordinates of 1 external node are not copied');
-    }
+    const [init, plan] = [said, (await site.command(['migrate', 'plan'])).stdout].map((text) =>
+      text.replaceAll(/\s+/g, ' '),
+    );
+    expect(init).toContain('autopilot { cleanup_dead_servers = false, max_trailing_logs = 300 }');
+    expect(plan).toContain('autopilot { max_trailing_logs = 300 }');
+    for (const text of [init, plan])
+      expect(text).toContain('the coordinates of 1 external node are not copied');
+  });
+
+  test("`status` says that autopilot's cleanup is off, until it is on again", async () => {
+    const reminds = async (): Promise<boolean> =>
+      (await site.command(['status'])).stdout.includes('-cleanup-dead-servers=true');
+    await eventually(reminds);
+    await api().json(autopilot, { ...(await api().json<object>(autopilot)), CleanupDeadServers: true });
+    await eventually(async () => !(await reminds()));
   });
 
   test.each(['shadow', 'local-reads'])(

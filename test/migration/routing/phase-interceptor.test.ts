@@ -342,3 +342,18 @@ test('a request is refused if the phases are still unknown after rpc_hold_timeou
     text: expect.stringContaining('does not know the phases'),
   });
 });
+
+test.each([
+  ['a result of autopilot is not repeated', '{"Healthy":false,"FailureTolerance":0}', 429, 1],
+  ['a rate limit at that endpoint is repeated', 'rate limit exceeded, try again later', 200, 2],
+])('a status of 429 that is %s', async (_, body, status, count) => {
+  const path = '/v1/operator/autopilot/health';
+  let asked = 0;
+  source.bend = ({ url }) => {
+    if (url !== path) return undefined;
+    return ++asked === 1
+      ? { status: 429, body }
+      : { status: 200, body: '{"Healthy":true,"FailureTolerance":1}' };
+  };
+  expect([(await ask(path)).status, asked]).toEqual([status, count]);
+});
