@@ -1,3 +1,4 @@
+import { listenOnIpv6Too } from '../connections/ipv6-too.ts';
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { DnsConfig, Listener } from '../config/agent-config.ts';
@@ -72,6 +73,9 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
       if (listener.kind === 'unix') throw new Error('DNS address cannot be a unix socket');
       ports.push(await listenBoth(tcp, udp, listener.host, listener.port));
     }
+    for (const [at, listener] of options.listeners.entries())
+      if (listener.kind === 'tcp')
+        await listenOnIpv6Too(listener.host, () => listenBoth(tcp, udp, '::', ports[at] ?? 0, true));
   } catch (error) {
     await close();
     throw error;
@@ -85,11 +89,17 @@ export async function startDnsServer(options: DnsServerOptions): Promise<DnsServ
   };
 }
 
-async function listenBoth(tcp: TcpListener, udp: UdpListener, host: string, port: number): Promise<number> {
+async function listenBoth(
+  tcp: TcpListener,
+  udp: UdpListener,
+  host: string,
+  port: number,
+  ipv6Only = false,
+): Promise<number> {
   for (let tries = 1; ; tries++) {
-    const listening = await tcp.listen(host, port);
+    const listening = await tcp.listen(host, port, ipv6Only);
     try {
-      await udp.listen(host, listening.port);
+      await udp.listen(host, listening.port, ipv6Only);
       return listening.port;
     } catch (error) {
       await listening.close();

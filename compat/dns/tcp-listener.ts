@@ -35,11 +35,15 @@ export class TcpListener {
     return this.#sockets.size;
   }
 
-  async listen(host: string, port: number): Promise<{ readonly port: number; close(): Promise<void> }> {
+  async listen(
+    host: string,
+    port: number,
+    ipv6Only = false,
+  ): Promise<{ readonly port: number; close(): Promise<void> }> {
     const server = createServer({ noDelay: true, allowHalfOpen: true }, (socket) => this.#accept(socket));
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
-      server.listen({ host, port, exclusive: true }, () => {
+      server.listen({ host, port, exclusive: true, ipv6Only }, () => {
         server.off('error', reject);
         resolve();
       });

@@ -28,13 +28,14 @@ export class UdpListener {
    * one for all: from that one the system answers with an address of its own choice, and clients drop an answer that is not
    * from the address they asked.
    */
-  async listen(host: string, port: number): Promise<void> {
+  async listen(host: string, port: number, ipv6Only = false): Promise<void> {
     const isForAll = host === '0.0.0.0' || host === '::';
-    await this.#bind(host, port, isForAll);
+    await this.#bind(host, port, isForAll, ipv6Only);
     if (!isForAll) return;
+    const families = host === '0.0.0.0' ? ['IPv4'] : ipv6Only ? ['IPv6'] : ['IPv4', 'IPv6'];
     const bound = new Map<string, Socket>();
     const follow = async (): Promise<void> => {
-      await this.#follow(host, port, bound).catch(() => (this.#counters.socketErrors += 1));
+      await this.#follow(families, port, bound).catch(() => (this.#counters.socketErrors += 1));
       if (this.#isClosed) return;
       const timer = setTimeout(() => {
         this.#timers.delete(timer);
@@ -46,9 +47,9 @@ export class UdpListener {
   }
 
   /** Makes `bound` the sockets of the addresses that the machine has now. */
-  async #follow(host: string, port: number, bound: Map<string, Socket>): Promise<void> {
+  async #follow(families: readonly string[], port: number, bound: Map<string, Socket>): Promise<void> {
     const own = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
-    const asked = own.filter(({ family, scopeid }) => !scopeid && (host === '::' || family === 'IPv4'));
+    const asked = own.filter(({ family, scopeid }) => !scopeid && families.includes(family));
     const addresses = new Set(asked.map(({ address }) => address));
     for (const [address, socket] of bound) {
       if (addresses.has(address)) continue;
@@ -62,8 +63,8 @@ export class UdpListener {
     );
   }
 
-  async #bind(host: string, port: number, isShared: boolean): Promise<Socket> {
-    const socket = createSocket({ type: isIP(host) === 6 ? 'udp6' : 'udp4', reuseAddr: isShared });
+  async #bind(host: string, port: number, isShared: boolean, ipv6Only = false): Promise<Socket> {
+    const socket = createSocket({ type: isIP(host) === 6 ? 'udp6' : 'udp4', reuseAddr: isShared, ipv6Only });
     await new Promise<void>((resolve, reject) => {
       const failed = (error: Error): void => {
         socket.close();

@@ -1,20 +1,16 @@
 import type { AgentConfig, Listener } from '../../compat/config/agent-config.ts';
 import type { HttpServer } from '../../compat/http/listeners/server.ts';
 import type { TlsOptions } from '../../compat/connections/listener-tls.ts';
+import { listenOnIpv6Too } from '../../compat/connections/ipv6-too.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
 export async function listen(http: HttpServer, config: AgentConfig, log: Log): Promise<void> {
-  for (const listener of config.httpListeners) {
-    log.info({ address: await open(http, listener, config) }, 'HTTP API is listening');
-  }
-  if (config.httpsListeners.length === 0) return;
-  const tls = await tlsOf(config);
-  for (const listener of config.httpsListeners) {
-    log.info({ address: await open(http, listener, config, tls) }, 'HTTPS API is listening');
-  }
+  await openAll(http, config.httpListeners, config, log);
+  if (config.httpsListeners.length > 0)
+    await openAll(http, config.httpsListeners, config, log, await tlsOf(config));
 }
 
 /** At the address of Consul's RPC port. */
@@ -26,16 +22,27 @@ export async function listenForHosts(http: HttpServer, config: AgentConfig, log:
   log.info({ address: `${address.host}:${port}`, requires }, 'listening for hosts');
 }
 
-/** Opens one listener and answers where it is. */
-async function open(
+async function openAll(
   http: HttpServer,
-  listener: Listener,
+  listeners: readonly Listener[],
   { unixSockets }: AgentConfig,
+  log: Log,
   tls?: TlsOptions,
-): Promise<string> {
-  if (listener.kind === 'tcp') return `${listener.host}:${await http.listen(listener, tls)}`;
-  await http.listen({ ...listener, ...unixSockets, mode: unixSockets.mode?.toString(8) }, tls);
-  return `unix://${listener.path}`;
+): Promise<void> {
+  const bound: { readonly host: string; readonly port: number }[] = [];
+  for (const listener of listeners) {
+    const port = await http.listen(
+      listener.kind === 'tcp'
+        ? listener
+        : { ...listener, ...unixSockets, mode: unixSockets.mode?.toString(8) },
+      tls,
+    );
+    if (listener.kind === 'tcp') bound.push({ host: listener.host, port });
+    const address = listener.kind === 'tcp' ? `${listener.host}:${port}` : `unix://${listener.path}`;
+    log.info({ address }, `${tls ? 'HTTPS' : 'HTTP'} API is listening`);
+  }
+  for (const { host, port } of bound)
+    await listenOnIpv6Too(host, () => http.listen({ kind: 'tcp', host: '::', port, ipv6Only: true }, tls));
 }
 
 /** Certificates as they are on disk now, where HTTPS is served. */

@@ -5,6 +5,8 @@ import { fingerprint, watchedPaths, watchFiles } from '../../compat/config/watch
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { Logging, type Log } from '../../src/io/host/logging.ts';
 import { collectOrphans } from '../../src/io/host/orphans.ts';
+import { nameProcess } from '../../src/io/host/process-name.ts';
+import { programName } from '../../compat/client/program-name.ts';
 import { openServiceManager } from '../../src/io/host/service-manager.ts';
 import { shortageOf } from '../../src/io/host/shortage.ts';
 import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
@@ -21,6 +23,7 @@ export async function runAgent(
   start = startByConfig,
   starting?: AbortController,
 ): Promise<never> {
+  nameProcess(programName());
   // An agent's timers do not keep Node running. Before its ports are open, as during a swap, nothing else may either.
   setInterval(() => undefined, 3_600_000);
   // Whatever still has a timer or a file open then must not hold up the end.

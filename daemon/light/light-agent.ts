@@ -1,3 +1,4 @@
+import { nameProcess } from '../../src/io/host/process-name.ts';
 import { agentTokens, type AgentTokens } from '../../compat/acl/agent-tokens.ts';
 import type { AgentOutcome } from '../../compat/agent/agent-port.ts';
 import { hostFacts } from '../../compat/agent/host-description.ts';
@@ -323,6 +324,8 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
       });
       try {
         await listen(http, config, log);
+        // It has the ports of Consul's agent now, and scripts look for that one.
+        nameProcess('consul');
         const dns = await openLightDns(config, view, proxy, log, {
           usesCache: () => config.given.dns_config?.use_cache === true,
           responses: () => link.responses,

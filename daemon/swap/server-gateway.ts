@@ -1,3 +1,4 @@
+import { nameProcess } from '../../src/io/host/process-name.ts';
 import { existsSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
@@ -105,6 +106,7 @@ export class ServerGateway implements ServerHooks {
   }
 
   async start(parts: ServerParts): Promise<void> {
+    if (this.state === 'consul-off') nameProcess('consul');
     if (this.accessProblem !== undefined) this.#log.warn({}, this.accessProblem);
     const ownFile = this.#files.gateway.loadOptions.paths.find((path) =>
       path.endsWith('grapevine-agent.hcl'),
@@ -166,6 +168,7 @@ export class ServerGateway implements ServerHooks {
 
   advance(state: 'final' | 'consul-off'): void {
     this.#isConsulOff = state === 'consul-off';
+    if (this.#isConsulOff) nameProcess('consul');
     this.#record.write(state);
     this.#log.info(
       {},

@@ -1,4 +1,5 @@
 import { autopilotDefaults, type Autopilot } from '../../compat/wire/autopilot.ts';
+import { closingPortsText } from './closing-ports.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
@@ -177,7 +178,7 @@ export async function init(options: InitOptions, say: (line: string) => void): P
         ? { kind: 'systemd' }
         : { kind: 'supervisor', name: here.supervisor, user: here.user, flags: here.flags };
   const result = written(
-    { ...way, warnings: cautionsOf(reached ? self.departures : []) },
+    { ...way, warnings: reached ? cautionsOf(self.departures) : [closingPortsText(self.fields)] },
     runner,
     reached ? join(directory, datacenter) : directory,
     made?.accessor,

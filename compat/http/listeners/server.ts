@@ -33,7 +33,7 @@ import { failure } from '../../wire/http.ts';
 import { writeReply } from '../response/reply-writer.ts';
 
 export type ListenAddress =
-  | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
+  | { readonly kind: 'tcp'; readonly host: string; readonly port: number; readonly ipv6Only?: true }
   | ({ readonly kind: 'unix'; readonly path: string } & UnixSocketAccess);
 
 export interface HttpServerOptions {
@@ -468,7 +468,7 @@ async function bind(server: TcpServer, address: ListenAddress): Promise<number> 
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
     if (address.kind === 'unix') server.listen(address.path, resolve);
-    else server.listen({ host: address.host, port: address.port, backlog: 4096 }, resolve);
+    else server.listen({ ...address, backlog: 4096 }, resolve);
   });
   if (address.kind === 'unix') grantAccess(address.path, address);
   const bound = server.address();

@@ -80,10 +80,11 @@ export function createUi(options: UiOptions): RequestHandler {
     if (`${path}/` !== base && !path.startsWith(base)) return next();
     const name = path.slice(base.length);
     files ??= readFiles(options);
-    const file = files.get(fileOf(name));
+    // Load balancers probe the front page, and take nothing but 200.
     const isFront = name === '' && base !== '/';
+    const file = files.get(isFront ? 'app.html' : fileOf(name));
     // With base `/` any unknown path may be an endpoint, so it is left to the next handler.
-    if (!isFront && file === undefined && !['report', 'frame', 'rights.json'].includes(name)) return next();
+    if (file === undefined && !['report', 'frame', 'rights.json'].includes(name)) return next();
     if (options.blockEndpoints.some((prefix) => path.startsWith(prefix))) {
       return send(req, res, failure(403, 'Endpoint is blocked by agent configuration'));
     }
@@ -91,11 +92,7 @@ export function createUi(options: UiOptions): RequestHandler {
       const refusal = failure(405, `method ${req.method ?? ''} not allowed`);
       return send(req, res, { ...refusal, headers: { Allow: 'GET, HEAD' } });
     }
-    if (isFront)
-      return send(req, res, {
-        ...failure(302, ''),
-        headers: { Location: `${base}overview` },
-      });
+    if (isFront && path !== base) return send(req, res, { ...failure(301, ''), headers: { Location: base } });
     if (name === 'report') return sendReport(req, res);
     if (name === 'frame') return send(req, res, frame);
     if (file === undefined) return send(req, res, rights(req));

@@ -55,6 +55,7 @@ describeRealConsul('clients without an agent notice no migration in place', () =
     await eventually(reminds);
     await api().json(autopilot, { ...(await api().json<object>(autopilot)), CleanupDeadServers: true });
     await eventually(async () => !(await reminds()));
+    expect(await site.run(['migrate', 'status'])).not.toContain('autopilot');
   });
 
   test.each(['shadow', 'local-reads'])(

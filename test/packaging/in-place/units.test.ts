@@ -1,3 +1,4 @@
+import { consulRuns } from '../../support/consul-runs.ts';
 import { readFileSync } from 'node:fs';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
@@ -228,7 +229,7 @@ describeUnderSystemd(
       await last().system.run('systemctl disable --now grapevine-consul; systemctl reenable grapevine-agent');
       await last().system.boot();
       await untilLastServes();
-      await last().system.run('! grep -qx consul /proc/[0-9]*/comm');
+      await last().system.run(`! ${consulRuns}`);
       await restartClients(last());
     });
 
@@ -297,7 +298,7 @@ describeUnderSystemd(
       const host = must(site.hosts[0]);
       await host.system.boot();
       await site.untilWritable(host);
-      await host.system.run('systemctl is-active application; ! grep -qx consul /proc/[0-9]*/comm');
+      await host.system.run(`systemctl is-active application; ! ${consulRuns}`);
       await restartClients(host);
     });
 

@@ -1,3 +1,4 @@
+import { consulRuns } from '../../support/consul-runs.ts';
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
@@ -93,7 +94,7 @@ function steps(isFinished: boolean): void {
     if (!isFinished) await finish();
     await operator.playbook('-e finish=true');
     for (const { system } of site.all) {
-      await system.run('systemctl restart consul; ! grep -qx consul /proc/[0-9]*/comm');
+      await system.run(`systemctl restart consul; ! ${consulRuns}`);
       await expectUnharmed();
     }
   });

@@ -1,3 +1,4 @@
+import { consulRuns } from '../../support/consul-runs.ts';
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import type { Installer } from '../../site/installer.ts';
@@ -130,7 +131,7 @@ export class Inspector {
     // A reload also goes to Consul's server, which knows no token until its leader has reached it. The gateway gets no such time.
     const endMaintenance = 'PUT /v1/agent/maintenance?enable=false';
     for (const server of this.site.servers) {
-      if ((await server.system.command('grep -qx consul /proc/[0-9]*/comm')).code !== 0) continue;
+      if ((await server.system.command(consulRuns)).code !== 0) continue;
       await this.site.until(
         'a token that Consul knows',
         async () => (await this.site.ask(server, endMaintenance, undefined, 18_500)) === null,
@@ -200,5 +201,5 @@ export async function migrate(inspector: Inspector): Promise<void> {
   for (const line of [...last, String(last.at(-1)).replace(/ \S+/, ` ${inspector.host.address}`)])
     await inspector.step(line);
   await inspector.reboot();
-  for (const { system } of site.all) await system.run('! grep -qx consul /proc/[0-9]*/comm');
+  for (const { system } of site.all) await system.run(`! ${consulRuns}`);
 }

@@ -1,3 +1,4 @@
+import { consulRuns } from '../../support/consul-runs.ts';
 import { expect, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
 import { describeNeeding } from '../../support/tools.ts';
@@ -57,7 +58,7 @@ async function follow(inspector: Inspector): Promise<void> {
   await server.system.run('touch /etc/service/consul/down; sv -w 60 down consul');
   await inspector.check();
   await inspector.reboot();
-  for (const { system } of site.all) await system.run('! grep -qx consul /proc/[0-9]*/comm');
+  for (const { system } of site.all) await system.run(`! ${consulRuns}`);
   await site.until("GitLab's service", async () => {
     return (await site.ask<[]>(server, 'GET /v1/health/service/postgresql?passing')).length > 0;
   });

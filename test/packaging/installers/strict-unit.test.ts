@@ -1,3 +1,4 @@
+import { consulRuns } from '../../support/consul-runs.ts';
 import { expect, test } from '@jest/globals';
 import { commandsIn } from '../../support/printed-commands.ts';
 import { eventually } from '../../support/reference/fleet.ts';
@@ -41,7 +42,7 @@ async function swapAndReboot(inspector: Inspector): Promise<void> {
   for (const line of printed.slice(-2)) last = await inspector.type(line);
   for (const line of commandsIn(last)) await inspector.type(line);
   const { system } = inspector.site.first;
-  expect(await system.run('wc -l </run/redirect; ! grep -qx consul /proc/[0-9]*/comm')).toBe('1');
+  expect(await system.run(`wc -l </run/redirect; ! ${consulRuns}`)).toBe('1');
   // As on a new server, whose file was installed by the runbook's command.
   await system.run(
     'chown root:root /etc/grapevine-agent.hcl; chmod 600 /etc/grapevine-agent.hcl; systemctl restart consul',
