@@ -1,6 +1,7 @@
 import { STATUS_CODES, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import type { Readable } from 'node:stream';
+import { settings } from './http2-session.ts';
 
 /** What a check reads of a response, in either version of HTTP. */
 export type CheckResponse = Readable &
@@ -28,7 +29,7 @@ export async function requestByHttp2(
     if (!ofConnection.has(name)) head[name] = earlier === undefined ? value : [earlier, value].flat();
   }
   // The name of the session is not sent.
-  const session = connect('https://check', { createConnection: () => socket });
+  const session = connect('https://check', { createConnection: () => socket, settings });
   return new Promise<CheckResponse>((resolve, reject) => {
     const stream = session.on('error', reject).request(head, { endStream: body === undefined });
     stream.on('error', reject).once('close', () => {

@@ -4,6 +4,9 @@ import type { ClientTlsSettings } from '../connections/client-tls.ts';
 import { dial } from '../connections/dial.ts';
 import { splitHostPort } from './go-errors.ts';
 
+/** As in Go. Nobody would listen to the errors of a pushed stream, so they would end the process. */
+export const settings = { enablePush: false };
+
 /** Opens HTTP/2 to `host:port` for one run of a check. `signal` ends the connection, and the caller destroys the session. */
 export async function openSession(
   kind: 'grpcCheck' | 'h2pingCheck',
@@ -17,5 +20,5 @@ export async function openSession(
   const origin = new URL(`${tls ? 'https' : 'http'}://${authorityOf(place).replace(/%.*\]/, ']')}`);
   const socket = await dial(kind, { ...place, tls, protocols: ['h2'] }, signal);
   // Its streams and pings report the error.
-  return connect(origin, { createConnection: () => socket }).on('error', () => undefined);
+  return connect(origin, { createConnection: () => socket, settings }).on('error', () => undefined);
 }

@@ -73,6 +73,23 @@ describeNeeding(['openssl'], 'checks over HTTP and HTTPS', () => {
       ]);
     });
 
+    test('with HTTP/2 may not push, since an error of such a stream would end the process', async () => {
+      const server = createSecureServer(makeCertificate('foo.test'), (req, res) => {
+        if (req.stream.pushAllowed)
+          req.stream.pushStream({ ':path': '/pushed' }, (_, pushed) => {
+            pushed.on('error', () => undefined).respond();
+            pushed.write('x', () => pushed.close(constants.NGHTTP2_INTERNAL_ERROR));
+            pushed.once('close', () => res.end('pushed'));
+          });
+        else res.end('not pushed');
+      });
+      await once(server.listen(0, '127.0.0.1'), 'listening');
+      const { port } = server.address() as AddressInfo;
+      const { output } = await probe(`https://127.0.0.1:${port}/`, { tlsSkipVerify: true });
+      await new Promise((resolve) => server.close(resolve));
+      expect(output).toMatch(/Output: not pushed$/);
+    });
+
     test('without the extension for secure renegotiation gets on with its handshake', async () => {
       // A ServerHello of TLS 1.2 that has no extensions. The connection ends where the certificate would follow.
       const hello = Buffer.from(`160303002a020000260303${'07'.repeat(32)}00c02f00`, 'hex');
