@@ -15,6 +15,7 @@ import type { FleetPort } from '../fleet/fleet-port.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import type { AclPort } from '../routes/acl/acl-port.ts';
 import type { GatewayFacts } from '../routes/context.ts';
+import { failure } from '../wire/http.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
@@ -85,6 +86,12 @@ const expiredAtOnce = 128;
 const repairMs = 2000;
 
 const noServerProblem = 'only gateways with server = true handle secrets, and none of them can be reached';
+
+const notInForce = failure(
+  500,
+  'No cluster leader: the change is made, but may not be in force yet at most servers of this region, because they do not ' +
+    'respond. They get it when they return. Remove lost gateways with "grapevine force-leave"',
+);
 
 /** The fleet's own access control lists: who may do what at this gateway, and the endpoints that change them. */
 export function openAcl(parts: AclParts): Acl {
@@ -213,9 +220,8 @@ export function openAcl(parts: AclParts): Acl {
     acknowledged: async (request, reply) => {
       // A logout is in the log of the server that took it.
       const writers = port.needsServer ? otherServers(fleet) : [fleet.self('lan')];
-      if (reply.status === 200 && changedByRequest(request) !== undefined)
-        await revocations.tell(writers.map(({ facts }) => facts.id));
-      return reply;
+      if (reply.status !== 200 || changedByRequest(request) === undefined) return reply;
+      return (await revocations.tell(writers.map(({ facts }) => facts.id))) ? reply : notInForce;
     },
     policyWarnings: () => (isOn ? own : source).policyWarnings?.() ?? [],
     bootstrapProblem: () => bootstrapProblem(store, fleet),

@@ -1,11 +1,13 @@
 // Makes a change of the fleet's own ACLs take effect in a whole region before it is acknowledged.
 //
 // 1. A gateway that has made a change tells the others of its region how far they must have the logs. They reply when they do. If
-//    one does not reply, the gateway waits for a second.
+//    one does not reply, the gateway waits for a second. While those that are silent are a quorum, nothing is acknowledged.
 // 2. A gateway trusts its copy only for a second after it began to ask its region what they were told, and has fetched that. A
-//    majority of the region must reply, or else the owner of the root zone. It asks only while requests come.
+//    quorum must reply, or else the owner of the root zone. It asks only while requests come.
 // 3. Without those replies it is like a server of Consul without a leader. Its copy still counts for stale reads, DNS and the
 //    endpoints of agents and operators. Default reads and writes wait, and are refused (http/request/needs-current-acls.ts).
+//
+// A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
 // Other regions are not told, and get the change with the log.
 
@@ -22,7 +24,7 @@ import { otherMembers } from './servers.ts';
 
 export const aclsTrustedMs = 1000;
 const renewMs = aclsTrustedMs / 2;
-/** How long a gateway waits for the rest of its region when a majority has replied. */
+/** How long a gateway waits for the rest of its region when a quorum has replied. */
 const stragglerMs = aclsTrustedMs / 4;
 
 const positionsForm = z.array(z.object({ origin: z.string().check(z.maxLength(64)), seq: z.int() }));
@@ -37,7 +39,17 @@ export function changedByRequest({ path, rest, caller }: ApiRequest): readonly s
 
 export type RevocationsFleet = Pick<
   GossipFleet,
-  'call' | 'clock' | 'confirm' | 'hasUpTo' | 'holdMs' | 'members' | 'origins' | 'self' | 'untilHas' | 'zones'
+  | 'call'
+  | 'clock'
+  | 'confirm'
+  | 'groups'
+  | 'hasUpTo'
+  | 'holdMs'
+  | 'members'
+  | 'origins'
+  | 'self'
+  | 'untilHas'
+  | 'zones'
 >;
 
 export class Revocations {
@@ -55,20 +67,30 @@ export class Revocations {
     this.#stopped = stopped;
   }
 
-  /** Rule 1, for a change that this replica has. `writerIds`: who may have written it, beside the owner of the root zone. */
-  async tell(writerIds: readonly string[]): Promise<void> {
-    const { clock } = this.#fleet;
+  /**
+   * Rule 1, for a change that this replica has. `writerIds`: who may have written it, beside the owner of the root zone. Resolves to
+   * whether it may be acknowledged.
+   */
+  async tell(writerIds: readonly string[]): Promise<boolean> {
+    const { clock, holdMs } = this.#fleet;
+    const dueMs = clock.monoMs() + holdMs;
     this.note(writerIds);
     const told = this.#packed();
-    let lastReplyMs = clock.monoMs();
-    const replies = this.#neighbours().map(async (member) => {
-      const isTold = (await this.#call(member, told, aclsTrustedMs)) !== undefined;
-      if (isTold) lastReplyMs = clock.monoMs();
-      return isTold;
-    });
-    // Until its reply, a neighbour may have renewed the trust of the gateway that is silent.
-    if ((await Promise.all(replies)).includes(false))
+    const silent = new Set(this.#neighbours().filter(({ facts }) => hearsRevocations(facts)));
+    do {
+      let lastReplyMs = clock.monoMs();
+      const calls = [...silent].map(async (member) => {
+        if ((await this.#call(member, told, aclsTrustedMs)) === undefined) return;
+        silent.delete(member);
+        lastReplyMs = clock.monoMs();
+      });
+      await Promise.all(calls);
+      if (silent.size === 0) return true;
+      // Until its reply, a neighbour may have renewed the trust of the gateway that is silent.
       await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
+      if (!this.#isQuorum([...silent])) return true;
+    } while (clock.monoMs() < dueMs);
+    return false;
   }
 
   /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as they are here. */
@@ -136,19 +158,34 @@ export class Revocations {
 
   #askRegion(neighbours: readonly MemberView[], onEnough: () => void): void {
     const fleet = this.#fleet;
-    let replies = 0;
+    const replied = [fleet.self('lan')];
     let hasWaited = false;
-    const hasMajority = (): boolean => 2 * (replies + 1) > neighbours.length + 1;
     const asked = neighbours.filter(isLive).map(async (member) => {
-      const told = await this.#call(member, encode([]), fleet.holdMs);
-      if (told === undefined || !(await this.#fetch(told, member.facts.id).catch(() => false))) return;
-      replies += 1;
-      if (hasWaited && hasMajority()) onEnough();
+      // A gateway of the last release cannot reply. It counts, or an upgrade would leave a group without a quorum.
+      if (hearsRevocations(member.facts)) {
+        const told = await this.#call(member, encode([]), fleet.holdMs);
+        if (told === undefined || !(await this.#fetch(told, member.facts.id).catch(() => false))) return;
+      }
+      replied.push(member);
+      if (hasWaited && this.#isQuorum(replied)) onEnough();
     });
     void inTime(fleet.clock, stragglerMs, Promise.all(asked)).then(async () => {
       hasWaited = true;
-      if (hasMajority() || (await fleet.confirm({ kind: 'key', key: '' })).kind === 'confirmed') onEnough();
+      if (this.#isQuorum(replied) || (await fleet.confirm({ kind: 'key', key: '' })).kind === 'confirmed')
+        onEnough();
     });
+  }
+
+  /** Servers that have left do not count, so `force-leave` helps also where a group has lost its majority. */
+  #isQuorum(some: readonly MemberView[]): boolean {
+    const all = [this.#fleet.self('lan'), ...this.#neighbours()].map(({ facts }) => facts.id);
+    const groups = this.#fleet.groups
+      .list()
+      .map(({ seats }) => all.filter((id) => seats.some(({ nodeId }) => nodeId === id)))
+      .filter((servers) => servers.length > 0);
+    return (groups.length > 0 ? groups : [all]).some(
+      (ids) => 2 * some.filter(({ facts }) => ids.includes(facts.id)).length > ids.length,
+    );
   }
 
   async #call({ facts }: MemberView, body: Uint8Array, waitMs: number): Promise<Uint8Array | undefined> {
@@ -177,8 +214,6 @@ export class Revocations {
   /** Failed gateways count, since they may only be cut off. */
   #neighbours(): readonly MemberView[] {
     const { region } = this.#fleet.self('lan').facts;
-    return otherMembers(this.#fleet).filter(
-      ({ facts }) => facts.region === region && hearsRevocations(facts),
-    );
+    return otherMembers(this.#fleet).filter(({ facts }) => facts.region === region);
   }
 }

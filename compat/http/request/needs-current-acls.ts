@@ -5,7 +5,7 @@ import { failure } from '../../wire/http.ts';
 
 export const aclsNotCurrent = failure(
   500,
-  'No cluster leader: this gateway cannot tell whether the token was revoked, because it reaches neither most gateways of its ' +
+  'No cluster leader: this gateway cannot tell whether the token was revoked, because it reaches neither most servers of its ' +
     'region nor the owner of the root zone. Bring them back, or remove lost gateways with "grapevine force-leave"',
 );
 

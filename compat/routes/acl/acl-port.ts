@@ -23,7 +23,7 @@ export interface AclPort {
   readonly isCurrent: boolean;
   /** Resolves to whether it could make sure of that. */
   untilCurrent(): Promise<boolean>;
-  /** Resolves to the reply of a write once the change is in force in the whole region. */
+  /** Resolves to the reply of a write once the change is in force in the whole region, or else to an error. */
   acknowledged(request: ApiRequest, reply: Reply): Promise<Reply>;
   /** Why nothing may be written now, for the operator: a secret would reach somebody who must not have it. */
   writeProblem(): string | undefined;

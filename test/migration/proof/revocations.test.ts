@@ -1,5 +1,7 @@
 import { createSign, generateKeyPairSync } from 'node:crypto';
+import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { aclsTrustedMs } from '../../../compat/acl/revocations.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
 import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
@@ -7,6 +9,7 @@ import { FleetProcess } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { startLightAgent } from '../../support/light-agent-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { releasedProgram } from '../../support/released.ts';
 import { mostGates } from '../../support/skips.ts';
 
 jest.setTimeout(300_000);
@@ -225,6 +228,76 @@ test('a gateway that is cut off serves only stale reads of its own zone, and the
     ]);
     expect(responses.map(([status]) => status)).toEqual([500, 500, 500, 200, 200]);
     expect(responses[0][1]).toContain('cannot tell whether the token was revoked');
+  } finally {
+    await fleet.close();
+  }
+});
+
+test('a revocation is not acknowledged while most of the region, which trusts each other, lacks it', async () => {
+  fleet = await FleetProcess.start({
+    detectsFailures: true,
+    regions: ['eu', 'eu', 'eu'],
+    links: { delayMs: () => 0 },
+    config: {
+      acl: { ...acl, tokens: { ...tokens, initial_management: management } },
+      performance: { rpc_hold_timeout: '2s' },
+    },
+  });
+  try {
+    const [owner, other] = [fleet.gateway('g1').agent.url, fleet.gateway('g2').agent.url];
+    await fleet.until('it writes', async () => (await send(other, 'PUT', 'kv/app/secret', {}))[0] === 200);
+    await fleet.delegate('app/', 'g2');
+    const { secret, accessor } = await granted();
+    const write = async (url: string): Promise<number> =>
+      (await send(url, 'PUT', 'kv/app/written', {}, secret))[0];
+    expect(await write(other)).toBe(200);
+    fleet.links?.cutOff(['g1']);
+    expect(await send(owner, 'DELETE', `acl/token/${accessor}`)).toEqual([
+      500,
+      expect.stringContaining('the change is made, but may not be in force'),
+    ]);
+    expect([await write(owner), await write(other)]).toEqual([403, 200]);
+    fleet.links?.healAll();
+    await fleet.until('the revocation arrives', async () => (await write(other)) === 403);
+  } finally {
+    await fleet.close();
+  }
+});
+
+test('a group that is cut off keeps its locks without its spare and a server, during an upgrade and after it', async () => {
+  fleet = await FleetProcess.start({
+    detectsFailures: true,
+    regions: ['us', 'eu', 'eu', 'eu', 'eu'],
+    links: { delayMs: () => 0 },
+    program: releasedProgram(),
+    config: { acl: { ...acl, tokens: { ...tokens, initial_management: management } } },
+  });
+  const upgrade = (name: string): Promise<void> => fleet.gateway(name).restart({ program: gatewayCommand() });
+  try {
+    const { url } = fleet.gateway('g2').agent;
+    await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/other', {}))[0] === 200);
+    await atFirst('PUT', 'grapevine/groups/create', { Name: 'eu', Servers: ['g2', 'g3', 'g4'] });
+    await atFirst('PUT', 'grapevine/zones/delegate', { Prefix: 'app/', Gateway: 'eu' });
+    await fleet.untilOwner('app/', 'group eu');
+    const [, created] = await send(url, 'PUT', 'session/create', { TTL: '600s', NodeChecks: [] });
+    const { ID } = JSON.parse(created) as { ID: string };
+    const lock: Request = ['PUT', `kv/app/lock?acquire=${ID}`, {}];
+    expect(await send(url, ...lock)).toEqual([200, 'true']);
+    for (const name of ['g5', 'g3', 'g2']) await upgrade(name);
+    await fleet.untilTogether();
+
+    fleet.links?.cutOff(['g1']);
+    await Promise.all(['g3', 'g5'].map((name) => fleet.gateway(name).kill()));
+    const expectServed = async (): Promise<void> => {
+      // Earlier replies of the region must have expired.
+      await setTimeout(aclsTrustedMs);
+      await fleet.until('the lock is written', async () => (await send(url, ...lock))[1] === 'true', 30_000);
+      expect((await send(url, 'PUT', `session/renew/${ID}`))[0]).toBe(200);
+      expect(await send(url, 'GET', 'kv/app/lock')).toEqual([200, expect.stringContaining(ID)]);
+    };
+    await expectServed();
+    await upgrade('g4');
+    await expectServed();
   } finally {
     await fleet.close();
   }
