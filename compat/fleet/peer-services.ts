@@ -95,6 +95,7 @@ const keyringForm = z.union([
     keys: z.array(text(256)).check(z.maxLength(64)),
     primary: text(256),
     hostKeys: z.optional(z.array(text(64))),
+    keptHostKeys: z.optional(z.array(text(64))),
   }),
   z.object({ node: text(256), ok: z.literal(false), error: text(1024) }),
 ]);
@@ -127,8 +128,8 @@ export class PeerServices {
     }
     const ofHosts = this.#options.hostKeys?.();
     if (order.kind === 'remove') ofHosts?.remove(order.key);
-    const [keys, hostKeys] = [keyring.list(), ofHosts?.offered()];
-    return { node, ok: true, keys, primary: keys[0] ?? '', ...(hostKeys && { hostKeys }) };
+    const keys = keyring.list();
+    return { node, ok: true, keys, primary: keys[0] ?? '', ...ofHosts?.offered() };
   }
 
   async #serve({ service, body, pool, from }: Called): Promise<Uint8Array> {

@@ -26,8 +26,13 @@ export interface HostKeysOptions {
   readonly isGuarded: () => boolean;
 }
 
-/** A gateway that lists its keyring adds what it has `offered`. */
-type Offer = KeyringAnswer & { readonly hostKeys?: readonly string[] };
+/** What a gateway adds when it lists its keyring. */
+interface Offer {
+  /** From Consul's files on its machine. */
+  readonly hostKeys?: readonly string[] | undefined;
+  /** What it remembers or was told. That may be from before a rotation, so only a gateway that knows no keys takes it. */
+  readonly keptHostKeys?: readonly string[] | undefined;
+}
 
 const storedForm = z.object({
   /** See `hostKeyOf`. Left out: hosts need no proof. */
@@ -88,20 +93,27 @@ export class HostKeys {
     return this.#options.gossipKeys().map((key) => keyProof(hostKeyOf(key), node));
   }
 
-  /** Rule 2, for gateways that ask. Undefined: this one has no keys from Consul's files. */
-  offered(): readonly string[] | undefined {
+  /** Rule 2, for gateways that ask. */
+  offered(): Offer {
     this.#readConsul();
-    return this.#hasOwnSource ? this.#stored.keys : undefined;
+    const { keys } = this.#stored;
+    if (keys === undefined) return {};
+    return this.#hasOwnSource ? { hostKeys: keys } : { keptHostKeys: keys };
   }
 
   /** Rule 2, for a gateway without Consul's keys. To be called regularly. */
   async follow(
-    listKeyrings: () => Promise<readonly { readonly answers: readonly Offer[] }[]> | undefined,
+    listKeyrings: () =>
+      | Promise<readonly { readonly answers: readonly (KeyringAnswer & Offer)[] }[]>
+      | undefined,
   ): Promise<void> {
     this.#readConsul();
     if (this.#hasOwnSource) return;
     const answers = ((await listKeyrings()) ?? []).flatMap((report) => report.answers);
-    const offers = answers.flatMap((answer) => (answer.ok && answer.hostKeys ? [answer.hostKeys] : []));
+    const all = (name: keyof Offer): (readonly string[])[] =>
+      answers.map((answer) => answer[name]).filter((keys) => keys !== undefined);
+    const hasNoKeys = this.#stored.keys === undefined && all('hostKeys').length === 0;
+    const offers = all(hasNoKeys ? 'keptHostKeys' : 'hostKeys');
     if (offers.length > 0) this.#keep({ ...this.#stored, keys: [...new Set(offers.flat())].toSorted() });
   }
 

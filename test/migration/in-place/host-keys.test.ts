@@ -1,4 +1,4 @@
-import { readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
@@ -102,14 +102,15 @@ describeRealConsul('a site with a gossip key, and neither ACLs nor certificates'
     expect(await admits([first, second])).toEqual([false, true]);
   });
 
-  test("does the same at a gateway without Consul's files", async () => {
+  /** Starts a gateway without Consul's files, and waits until it refuses a host of another site. Returns its address. */
+  async function addGateway(encrypt: string): Promise<string> {
     const site = await loopbackSite();
     ends.push(() => site.close());
     const { address } = await site.add('added');
     const config = {
       bind_addr: address,
       bootstrap: false,
-      encrypt: gatewayKey,
+      encrypt,
       ports: { server: 8300 },
       retry_join: [`${server.address}:8311`],
       grapevine: { listen_for_hosts: true },
@@ -117,7 +118,11 @@ describeRealConsul('a site with a gossip key, and neither ACLs nor certificates'
     const added = await startGateway({ config });
     ends.push(() => added.stop());
     await eventually(async () => (await admits([ofStaging], address))[0] === false);
-    expect(await admits([second], address)).toEqual([true]);
+    return address;
+  }
+
+  test("does the same at a gateway without Consul's files", async () => {
+    expect(await admits([second], await addGateway(gatewayKey))).toEqual([true]);
   });
 
   test("follows a rotation at the gateways, which ends Consul's key and locks out no attached host", async () => {
@@ -130,5 +135,13 @@ describeRealConsul('a site with a gossip key, and neither ACLs nor certificates'
       (await (await fetch(`${server.url}/v1/catalog/services`)).text()).includes('web'),
     );
     expect(await returnsAfterLeaving(keyless)).toBe(true);
+  });
+
+  test("asks for a key also at a gateway that is added when no server has Consul's key in its files", async () => {
+    const file = join(server.directory, 'consul.json');
+    const { encrypt: _, ...others } = JSON.parse(readFileSync(file, 'utf8')) as { encrypt: string };
+    writeFileSync(file, JSON.stringify(others));
+    await server.restartGateway();
+    expect(await admits([afterwards, undefined], await addGateway(afterwards))).toEqual([true, false]);
   });
 });
