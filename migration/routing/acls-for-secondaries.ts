@@ -43,11 +43,11 @@ export class AclsForSecondaries {
     if (request.method === 'GET' || this.#waiting().length === 0) return undefined;
     if (followOfAcls(context.view) !== undefined || this.#others.own().acls.state !== 'imported')
       return undefined;
+    if (request.path === '/v1/acl/token' || /^\/v1\/acl\/token\/.*\/clone$/.test(request.path))
+      return serve().then((reply) => this.#create(request, reply));
     // Global tokens end with their auth method.
     const endsLogins = request.method === 'DELETE' && request.path.startsWith('/v1/acl/auth-method/');
     if (!endsLogins && writesGlobal(request, context.view) === false) return undefined;
-    if (request.path === '/v1/acl/token' || /^\/v1\/acl\/token\/.*\/clone$/.test(request.path))
-      return serve().then((reply) => this.#create(request, reply));
     return changedByRequest(request) && serve().then((reply) => this.#repeat(request, reply));
   }
 
@@ -60,8 +60,11 @@ export class AclsForSecondaries {
 
   async #create({ token }: ApiRequest, reply: Reply): Promise<Reply> {
     if (reply.status !== 200) return reply;
-    const made = Object.entries(JSON.parse(Buffer.from(reply.body).toString()) as object);
-    const body = JSON.stringify(Object.fromEntries(made.filter(([name]) => tokenFields.has(name))));
+    const made = JSON.parse(Buffer.from(reply.body).toString()) as { readonly Local?: boolean };
+    // Only the response tells, since the original of a clone may have arrived here after the request.
+    if (made.Local === true) return reply;
+    const fields = Object.entries(made).filter(([name]) => tokenFields.has(name));
+    const body = JSON.stringify(Object.fromEntries(fields));
     await this.#problemOf({ method: 'PUT', path: '/v1/acl/token', body }, token);
     return reply;
   }

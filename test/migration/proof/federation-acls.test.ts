@@ -1,5 +1,8 @@
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { readLists, type Reading } from '../../../migration/once/acl-lists.ts';
+import { directChanges } from '../../../migration/once/acl-switch.ts';
+import { systemClock } from '../../../src/io/host/clock.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { reportGateNames } from '../../support/report-gates.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
@@ -7,6 +10,7 @@ import { FleetClient } from '../../support/fleet-client.ts';
 import { FleetProcess, newKey, type FleetGateway } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
+import { connect } from '../support.ts';
 
 const root = '11111111-aaaa-bbbb-cccc-222222222222';
 const short = [
@@ -173,6 +177,42 @@ describeRealConsul('the migration of a federation whose secondary replicates the
     await until(token, 403);
     expect(await change('DELETE', `token/${unknown.AccessorID}`)).toMatchObject({ status: 200 });
     expect(await change('PUT', `policy/${policy.ID}`, { Name: 'new' })).toMatchObject({ status: 200 });
+
+    const local = await one.gateway.json<Token>('/v1/acl/token', { Local: true });
+    const clone = await one.gateway.json<Token>(`/v1/acl/token/${local.AccessorID}/clone`, {});
+    const { text: atConsul } = await one.direct.get('/v1/acl/tokens');
+    expect([admin, local, clone].map(({ AccessorID }) => atConsul.includes(AccessorID))).toEqual([
+      true,
+      false,
+      false,
+    ]);
+  }
+
+  /** `finish` names what a client has changed at Consul, and not what the gateways have repeated there during `work`. */
+  async function expectOnlyDirectChanges(work: () => Promise<void>): Promise<void> {
+    const source = connect(one.consul.url, { token: root });
+    const gateway = connect(one.gateway.agent.url, { token: root });
+    ends.push(
+      () => source.close(),
+      () => gateway.close(),
+    );
+    const read = (): Promise<Reading> =>
+      readLists(source, { datacenter: 'dc1', keyListPolicy: false }, new Map());
+    const imported = await read();
+    await work();
+    const { role, policy, Name } = must(spares.at(-1));
+    const created = await one.direct.json<Token>('/v1/acl/token', {});
+    await one.direct.json(`/v1/acl/policy/${policy}`, { Name, Rules: '' });
+    await one.direct.ask('DELETE', `/v1/acl/role/${must(spares[0]).role}`);
+    await one.direct.json(`/v1/acl/role/${role}`, { Name });
+    const { signal } = new AbortController();
+    const how = { gateway, signal, read, clock: systemClock, skip: [], without: [], say: () => undefined };
+    expect(await directChanges(how, imported)).toEqual([
+      `policy ${policy} was created or changed`,
+      `role ${role} was created or changed`,
+      `role ${must(spares[0]).role} was deleted`,
+      `token ${created.AccessorID} was created or changed`,
+    ]);
   }
 
   test('loses no write and refuses no token, and revocations reach the secondary before its import and after it', async () => {
@@ -199,7 +239,7 @@ describeRealConsul('the migration of a federation whose secondary replicates the
       expect(runs).toMatchObject([{ code: 0 }, { code: 0 }]);
       const finish = (at: Datacenter) => migrate(at, 'finish', `-from=${at.consul.url}`, '-yes');
       expect(await finish(one)).toMatchObject(ending(/Keep Consul running.* in all datacenters\.\n$/));
-      await revokeBetweenTheImports();
+      await expectOnlyDirectChanges(revokeBetweenTheImports);
       expect(await finish(two)).toMatchObject(ending(/\nConsul can be turned off in all datacenters\.\n$/));
       await Promise.all([one.consul.kill(), two.consul.kill()]);
       expect(await verdicts(two.gateway)).toEqual(atConsul);
