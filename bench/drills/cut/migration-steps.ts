@@ -87,7 +87,8 @@ export const finish: Step = {
   async run(day) {
     await day.operator.type(next(day, /migrate finish/));
     await day.operator.script(next(day, /finish\.sh$/));
-    for (const { system } of day.site.machines) await system.run('! grep -qx consul /proc/[0-9]*/comm');
+    for (const { system } of day.site.machines)
+      await system.run("! ls -l /proc/[0-9]*/exe 2>/dev/null | grep -qE '/consul( .deleted.)?$'");
   },
 };
 
