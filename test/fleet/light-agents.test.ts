@@ -69,6 +69,19 @@ describe('a light agent with two gateways', () => {
     ]);
   });
 
+  test('counts all members in Stats.serf_lan, as its gateways do', async () => {
+    for (const client of [host, g1]) {
+      const { text } = await client.untilAnswer('/v1/agent/self', ({ text: self }) =>
+        /"serf_lan":{[^}]*"members":"3"/.test(self),
+      );
+      expect(JSON.parse(text)).toHaveProperty('Stats.serf_lan.health_score', expect.stringMatching(/^\d$/));
+    }
+  });
+
+  (process.platform === 'linux' ? test : test.skip)('is a process named consul', () => {
+    expect(readFileSync(`/proc/${agent.pid}/comm`, 'utf8')).toBe('consul\n');
+  });
+
   test('is the node of its sessions', async () => {
     const { ID } = await host.json<{ ID: string }>('/v1/session/create', {});
     expect(await host.json(`/v1/session/info/${ID}`)).toMatchObject([{ Node: 'host' }]);

@@ -13,7 +13,11 @@ import type { AgentRoute } from '../route.ts';
 const buildDate = '1970-01-01T00:00:01Z';
 
 /** GET /v1/agent/self — without `xDS`, as there is no service mesh. */
-function self({ query }: ApiRequest, { agent, gateway, view }: AgentRouteContext): RouteResult {
+function self({ query }: ApiRequest, { agent, gateway, view, lightAgents }: AgentRouteContext): RouteResult {
+  const stats = agent.self.stats();
+  const withHosts = lightAgents && {
+    serf_lan: { ...stats['serf_lan'], members: String(lightAgents.memberCount) },
+  };
   return json(
     {
       Config: {
@@ -29,7 +33,7 @@ function self({ query }: ApiRequest, { agent, gateway, view }: AgentRouteContext
       DebugConfig: agent.self.debugConfig(),
       Coord: coordinate(view, gateway.nodeName),
       Member: memberRow(agent.cluster.self()),
-      Stats: agent.self.stats(),
+      Stats: { ...stats, ...withHosts },
       Meta: nodeMeta(gateway),
     },
     query.has('pretty'),
