@@ -34,9 +34,12 @@ export function readTlsFiles(config: AgentTlsConfig, purpose: string): TlsFiles 
   try {
     createSecureContext(files);
   } catch (error) {
+    const { code = '', message } = error as NodeJS.ErrnoException;
+    const remedy = code.endsWith('_KEY_TOO_SMALL')
+      ? 'replace each certificate in these files that has a small key by one with an RSA key of at least 1,024 bits'
+      : 'check that these are PEM files, and that the key belongs to the certificate';
     throw new StartupError(
-      `The certificates of ${purpose} cannot be used (${(error as Error).message}): check that these are PEM files, and ` +
-        `that the key belongs to the certificate: ${[certFile, keyFile, caFile, caPath].filter(isSet).join(', ')}`,
+      `The certificates of ${purpose} cannot be used (${message}): ${remedy}: ${[certFile, keyFile, caFile, caPath].filter(isSet).join(', ')}`,
       { cause: error },
     );
   }

@@ -210,6 +210,7 @@ export async function sourceOnReload(
 ): Promise<Result<SourceSettings | undefined, string>> {
   if (running === undefined) return ok(undefined);
   const { createSecureContext } = await import('node:tls');
+  const { ciphers } = await import('../../compat/connections/tls-files.ts');
   const { tokenFile, caFile } = config.migration;
   try {
     const { source = running } = migrationSettings(config);
@@ -218,7 +219,7 @@ export async function sourceOnReload(
     if (source.tls.ca?.includes('-----END') === false)
       return err(`migration.ca_file: ${caFile} has no certificate`);
     if (source.tls.cert === '' || source.tls.key === '') throw new Error('a file is empty');
-    createSecureContext(source.tls);
+    createSecureContext({ ...source.tls, ciphers });
     return ok(source);
   } catch (error) {
     if (error instanceof StartupError) return err(error.message);
