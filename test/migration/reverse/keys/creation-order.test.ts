@@ -1,5 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { CreationOrder } from '../../../../migration/reverse/keys/creation-order.ts';
+import { transactionsOf } from '../../../../migration/reverse/keys/source-writes.ts';
 import { LiveGateway } from '../../../support/live-gateway.ts';
 
 test('the order is given up after ten seconds of backlog, or one in a write pause, and returns with an empty queue', () => {
@@ -13,5 +14,19 @@ test('the order is given up after ten seconds of backlog, or one in a write paus
     [true, false],
     [false, false],
     [true, true],
+  ]);
+});
+
+test('no key is deleted before the new keys of its batch exist, so Consul never lacks an item that a client has moved', () => {
+  const content = { value: Buffer.from('job'), flags: 0n };
+  const writes = [
+    { key: 'todo/1', content: null, index: 5 },
+    { key: 'done/1', content, index: 0, born: 20 },
+    { key: 'todo/2', content, index: 0, born: 10 },
+    { key: 'changed', content, index: 6 },
+  ];
+  expect(transactionsOf(writes).map((some) => some.map(({ key }) => key))).toEqual([
+    ['changed', 'todo/2'],
+    ['done/1', 'todo/1'],
   ]);
 });
