@@ -204,6 +204,16 @@ describe('a shell that completes', () => {
     }
   });
 
+  test.each(['-autocomplete-install', '-autocomplete-uninstall'])(
+    '%s does not stop a script, and names the command to use',
+    async (flag) => {
+      expect(await grapevine(flag)).toMatchObject({
+        code: 0,
+        err: expect.stringContaining('help completion'),
+      });
+    },
+  );
+
   test('bash asks the program once its line is there', async () => {
     const { out } = await grapevine('completion', 'bash');
     const ran = spawnSync('bash', ['-c', `${out}\ncomplete -p grapevine`], { encoding: 'utf8' });

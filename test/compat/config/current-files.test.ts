@@ -24,6 +24,7 @@ describe('files that Consul 1.21 accepts', () => {
     [{ serf_lan_allowed_cidrs: [' 10.0.0.0/8'] }, { gossip: { lanAllowedCidrs: ['10.0.0.0/8'] } }],
     [{ ports: { serf_wan: -1 }, retry_join_wan: ['a'] }, { join: { retryJoinWan: [] } }],
     [{ check: { id: 'mem', ttl: '5s' } }, { checkDefinitions: [{ id: 'mem', name: 'mem' }] }],
+    [{ log_level: 'warning' }, { log: { level: 'warn' } }],
     [{ retry_join: ['provider=hcp', 'a'] }, { join: { retryJoin: ['a'] } }],
   ])('%j is valid', async (given, expected) => {
     expect(await loadJson(given)).toMatchObject(expected);
