@@ -238,7 +238,12 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     await open('keys/shop/old/');
     await press(button('Delete folder'));
     await dialog().getByText('1 key is locked').waitFor();
-    expect(await dialog().getByRole('listitem').allTextContents()).toEqual(['shop/old/deep/leader']);
+    await dialog().getByText('shop/old/deep/leader, held by worker on').waitFor();
+    expect(await dialog().getByRole('list').last().getByRole('listitem').allTextContents()).toEqual([
+      'shop/old/a',
+      'shop/old/deep/b',
+      'shop/old/deep/leader',
+    ]);
     await expectAccessible('delete-folder');
     await press(button('Delete 3 keys'));
     await page.getByRole('link', { name: 'older' }).waitFor();

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createServer, connect, type Server } from 'node:net';
 import { request } from 'node:http';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from '@jest/globals';
 import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
@@ -181,10 +181,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
 
   test('skips only the gates that its box named, so a further gate that has turned red stops the step', async () => {
     await mirror('skipping/');
-    for (const phase of ['dual', 'shadow', 'local-reads']) {
-      const step = { prefix: 'skipping/', phase, skip: mostGates, reason: 'a test' };
-      await until(async () => (await order('step', step)).result === 'done');
-    }
+    await stepThrough('skipping/', 'dual', 'shadow', 'local-reads');
     await card('skipping/')
       .getByRole('button', { name: /cutover/ })
       .click();
@@ -206,6 +203,46 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     expect([await box.isChecked(), await button('Step to cutover').isDisabled()]).toEqual([false, true]);
     expect(await phaseOf('skipping/').textContent()).toBe('local-reads');
     await button('Cancel').click();
+  });
+
+  const stepThrough = async (prefix: string, ...phases: readonly string[]): Promise<void> => {
+    for (const phase of phases) {
+      const step = { prefix, phase, skip: mostGates, reason: 'a test' };
+      await until(async () => (await order('step', step)).result === 'done');
+    }
+  };
+
+  describe('with a prefix in cutover', () => {
+    beforeAll(async () => {
+      await put('over/a');
+      await stepThrough('over/', 'mirror', 'dual', 'shadow', 'local-reads', 'cutover');
+    });
+
+    test('a new rule is refused for it, and the step to final warns that there is no rollback', async () => {
+      await phaseOf('over/').getByText('cutover').waitFor();
+      for (const prefix of ['over/', 'over/deeper/']) {
+        await page.locator('#new-prefix').fill(prefix);
+        await button('Check the first step…').click();
+        await page.getByText(`${prefix} has a rule already: the rule of over/, in cutover`).waitFor();
+        expect(await page.getByRole('dialog').count()).toBe(0);
+      }
+      await button('On to final: over/').click();
+      await page.getByText('This step cannot be undone.').waitFor();
+      await button('Cancel').click();
+    });
+
+    test('a rollback whose response is lost has an unknown outcome', async () => {
+      await button('Back to local-reads: over/').click();
+      await untilPossible();
+      await page.locator('#step-reason').fill('a test');
+      await page.route('**/migration/step', (route) => route.fetch().then(() => route.abort()));
+      await button('Step to local-reads').click();
+      await page.getByRole('dialog').getByText('The outcome is unknown').waitFor();
+      expect(await page.getByRole('dialog').textContent()).not.toContain('nothing was changed');
+      await button('Close').click();
+      await phaseOf('over/').getByText('local-reads').waitFor();
+      expect(complaints.splice(0).filter((text) => !text.includes('ERR_FAILED'))).toEqual([]);
+    });
   });
 
   test('shows how much is copied, and its lag', async () => {

@@ -104,6 +104,187 @@ describeBrowser('the pages guard against slips of the hand', describe, () => {
     },
   );
 
+  interface Entry {
+    readonly ID: string;
+    readonly AccessorID: string;
+    readonly Description: string;
+  }
+  const tokensNamed = async (name: string) =>
+    (await api.json<Entry[]>('/v1/acl/tokens')).filter(({ Description }) => Description === name);
+  const textbox = (name: string) => page.getByRole('textbox', { name });
+
+  /** Keeps requests from the gateway until the returned function is called. */
+  async function hold(url: string): Promise<() => void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    await page.route(url, (route) => promise.then(() => route.continue()));
+    return resolve;
+  }
+
+  /** Lets one write reach the gateway, and then loses all responses until `page.unrouteAll`. */
+  async function loseResponses(url: string): Promise<void> {
+    await page.route(url, async (route) => {
+      if (route.request().method() !== 'GET') await route.fetch();
+      await route.abort();
+    });
+  }
+
+  test.each(['token', 'role', 'policy'])(
+    'saving a %s does not undo what somebody else has revoked',
+    async (kind) => {
+      const policy = await api.json<Entry>('/v1/acl/policy', { Name: `revoked-${kind}` });
+      const named = kind === 'token' ? {} : { Name: `edited-${kind}` };
+      const made = await api.json<Entry>(`/v1/acl/${kind}`, {
+        ...named,
+        ...(kind !== 'policy' && { Policies: [{ ID: policy.ID }] }),
+      });
+      const id = kind === 'token' ? made.AccessorID : made.ID;
+      const path = `/v1/acl/${kind}/${id}`;
+      await open(`access/${kind.replace('y', 'ie')}s/${id}`);
+      await textbox('Description').fill('mine');
+      const revocation = kind === 'policy' ? { Rules: 'key_prefix "" { policy = "deny" }' } : {};
+      await api.json(path, { ...named, ...revocation });
+      const theirs = await api.json(path);
+      await button('Save').click();
+      await page.getByText(`Somebody else has changed this ${kind} since you opened it`).waitFor();
+      expect([await api.json(path), await textbox('Description').inputValue()]).toEqual([theirs, 'mine']);
+
+      page.once('dialog', (asked) => void asked.accept());
+      await button('Load the present version').click();
+      await page.getByRole('alert').waitFor({ state: 'detached' });
+      await textbox('Description').fill('again');
+      await button('Save').click();
+      await button(`New ${kind}`).waitFor();
+      const saved = await api.json(path);
+      expect(saved).toMatchObject({ Description: 'again', ...revocation });
+      expect(JSON.stringify(saved)).not.toContain(policy.ID);
+    },
+  );
+
+  test('a confirmed deletion of a folder offers no Cancel, and leaving the page before it is sent stops it', async () => {
+    await api.putKey('slow/a', 'v');
+    await open('keys');
+    await link('slow/').click();
+    await button('Delete folder').click();
+    await button('Delete 1 key').waitFor();
+    const deletions: string[] = [];
+    page.on('request', (request) => request.method() === 'DELETE' && deletions.push(request.url()));
+    const release = await hold('**/v1/kv/slow/?recurse');
+    await button('Delete 1 key').click();
+    await page.getByText('Sending…').waitFor();
+    for (let presses = 0; presses < 3; presses++) await page.keyboard.press('Escape');
+    await page.getByRole('dialog').waitFor();
+    expect(await button('Cancel').count()).toBe(0);
+    await page.goBack();
+    const checked = page.waitForEvent('requestfinished', (request) =>
+      request.url().endsWith('slow/?recurse'),
+    );
+    release();
+    await checked;
+    await link('slow/').click();
+    await link('a').waitFor();
+    expect(deletions).toEqual([]);
+  });
+
+  test('a second click on Create sends no second token', async () => {
+    await open('access/tokens/new');
+    await textbox('Description').fill('clicked twice');
+    const writes: string[] = [];
+    page.on('request', (request) => request.method() === 'PUT' && writes.push(request.url()));
+    const release = await hold('**/v1/acl/token');
+    await button('Create').dblclick();
+    release();
+    await button('Show the secret').waitFor();
+    expect([writes.length, (await tokensNamed('clicked twice')).length]).toEqual([1, 1]);
+  });
+
+  test('a token whose response was lost is shown after a retry, and exists once', async () => {
+    await open('access/tokens/new');
+    await textbox('Description').fill('lost');
+    await loseResponses('**/v1/acl/token{,/*}');
+    await button('Create').click();
+    await page.getByText('The outcome is unknown').waitFor();
+    await page.unrouteAll();
+    await button('Create').click();
+    await button('Show the secret').waitFor();
+    expect((await tokensNamed('lost')).map(({ AccessorID }) => AccessorID)).toEqual([
+      page.url().split('/').at(-1),
+    ]);
+  });
+
+  test('Enter in the search of policies creates no token', async () => {
+    for (let n = 0; n < 12; n++) await api.json('/v1/acl/policy', { Name: `many-${n}` });
+    await open('access/tokens/new');
+    await textbox('Description').fill('too early');
+    await page.getByRole('searchbox', { name: 'Search policies' }).fill('many-7');
+    await page.keyboard.press('Enter');
+    await page.getByRole('checkbox', { name: 'many-7' }).check();
+    await textbox('Description').fill('searched');
+    await button('Create').click();
+    await button('Show the secret').waitFor();
+    expect([await tokensNamed('too early'), await tokensNamed('searched')]).toMatchObject([
+      [],
+      [{ Policies: [{ Name: 'many-7' }] }],
+    ]);
+  });
+
+  test('a key whose response was lost counts as saved at the retry', async () => {
+    await api.putKey('lost', 'old');
+    await open('keys/lost');
+    await textbox('Value').fill('new');
+    await button('Save…').click();
+    await loseResponses('**/v1/kv/lost*');
+    await button('Save').click();
+    await page.getByText('The outcome is unknown').waitFor();
+    await page.unrouteAll();
+    await button('Save').click();
+    await page.getByRole('dialog').waitFor({ state: 'detached' });
+    expect([await page.getByText('Somebody else').count(), await textbox('Value').innerText()]).toEqual([
+      0,
+      'new',
+    ]);
+  });
+
+  test('the question before a deletion names the policy or token, and who uses it', async () => {
+    const { ID } = await api.json<Entry>('/v1/acl/policy', { Name: 'used' });
+    await api.json('/v1/acl/role', { Name: 'team', Policies: [{ ID }] });
+    const { AccessorID } = await api.json<Entry>('/v1/acl/token', {
+      Description: 'cron',
+      Roles: [{ Name: 'team' }],
+    });
+    await open(`access/policies/${ID}`);
+    await button('Delete').click();
+    const users = page.getByRole('dialog', { name: 'Delete the policy used?' }).getByRole('listitem');
+    await users.first().waitFor();
+    expect(await users.allTextContents()).toEqual(['role team', `token cron (${AccessorID})`]);
+    await open(`access/tokens/${AccessorID}`);
+    await button('Delete').click();
+    await page.getByRole('dialog', { name: 'Delete the token cron' }).getByText('role team').waitFor();
+  });
+
+  test('a draft survives a declined Cancel, and a binary value of another client', async () => {
+    await open('keys/app/');
+    await button('New key').click();
+    await textbox('Value').fill('DRAFT');
+    await Promise.all([
+      page.waitForEvent('dialog').then((asked) => asked.dismiss()),
+      button('Cancel').click(),
+    ]);
+    expect(await textbox('Value').innerText()).toBe('DRAFT');
+    await Promise.all([
+      page.waitForEvent('dialog').then((asked) => asked.accept()),
+      button('Cancel').click(),
+    ]);
+
+    await api.putKey('turns-binary', 'text');
+    await open('keys/turns-binary');
+    await textbox('Value').fill('DRAFT');
+    await api.ask('PUT', '/v1/kv/turns-binary', Buffer.from([0, 255]));
+    await page.getByRole('alert').getByText('Binary value, 2 bytes').waitFor();
+    await button('Save…').click();
+    await button('Overwrite their change').click();
+    await api.untilKey('turns-binary', 'DRAFT');
+  });
+
   test('the search finds a key in any folder below', async () => {
     await api.putKey('app/eu/db/Password', 'v');
     await open('keys');

@@ -1,75 +1,111 @@
 import { useState } from 'preact/hooks';
-import { ask, useAnswer, type Problem } from '../live.ts';
-import { DeleteButton } from '../parts/delete-button.tsx';
-import { Loaded, Trouble } from '../parts/loaded.tsx';
+import { useAnswer } from '../live.ts';
+import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
+import { WriteFailure } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
 import { useRights } from '../rights.ts';
-import { token, useStateOfToken } from '../token.ts';
+import { mayDropUnsaved, useUnsaved } from '../unsaved.ts';
+import { useWrite } from '../write.ts';
+import { DeleteEntry } from './delete-entry.tsx';
 import { edited, idOf, singular, type AclEntry, type AclKind } from './entries.ts';
 import { Fields } from './fields.tsx';
-import { useUnsaved } from '../unsaved.ts';
+import { creation, entryPath, newAccessorId, update } from './writes.ts';
 
 /** One token, policy or role. Without an id a new one is made. */
 export function Editor({ kind, id }: { readonly kind: AclKind; readonly id: string | undefined }) {
-  const path = `/v1/acl/${singular[kind]}${id === undefined ? '' : `/${encodeURIComponent(id)}`}`;
-  const stored = useAnswer<AclEntry>(id === undefined ? undefined : path);
+  const [round, setRound] = useState(0);
+  const reload = (): void => setRound(round + 1);
+  return id === undefined ? (
+    <Form kind={kind} entry={{}} isNew onReload={reload} />
+  ) : (
+    <Stored key={round} kind={kind} id={id} onReload={reload} />
+  );
+}
+
+function Stored({
+  kind,
+  id,
+  onReload,
+}: {
+  readonly kind: AclKind;
+  readonly id: string;
+  readonly onReload: () => void;
+}) {
+  const stored = useAnswer<AclEntry>(entryPath(kind, id));
   return (
-    <Loaded of={id === undefined ? { value: {} } : stored}>
-      {(entry) => <Form kind={kind} path={path} entry={entry} isNew={id === undefined} />}
+    <Loaded of={stored}>
+      {(entry) => <Form kind={kind} entry={entry} isNew={false} onReload={onReload} />}
     </Loaded>
   );
 }
 
 function Form(props: {
   readonly kind: AclKind;
-  readonly path: string;
   readonly entry: AclEntry;
   readonly isNew: boolean;
+  readonly onReload: () => void;
 }) {
-  const { kind, path, entry, isNew } = props;
+  const { kind, entry, isNew, onReload } = props;
   const { write } = useRights();
-  const [problem, setProblem] = useStateOfToken<Problem>();
+  const writer = useWrite();
+  // The fields keep the version with which they began, even if the entry is read again with another token.
+  const [seen] = useState(() => (isNew && kind === 'tokens' ? { AccessorID: newAccessorId() } : entry));
   const [hasChanges, setChanges] = useState(false);
+  const [isDeleting, setDeleting] = useState(false);
   useUnsaved(hasChanges);
-  const save = async (body: AclEntry): Promise<void> => {
-    const secret = token.get();
-    const answer = await ask(path, { secret, method: 'PUT', body: JSON.stringify(body) });
-    if (!answer.ok) return setProblem(answer.problem);
+  const save = (form: FormData): void => {
+    const wanted = edited(isNew ? seen : entry, form);
     // A new token is shown, since its secret is what it was made for.
-    const showsIt = isNew && kind === 'tokens';
-    return go({ page: 'access', name: showsIt ? `tokens/${idOf(answer.body as AclEntry)}` : kind });
+    const name = isNew && kind === 'tokens' ? `tokens/${idOf(seen)}` : kind;
+    writer.send(
+      isNew ? creation(kind, wanted) : update(kind, seen, wanted),
+      (outcome) => outcome.kind === 'done' && go({ page: 'access', name }),
+    );
   };
   return (
-    <form
-      class="card item"
-      aria-label={singular[kind]}
-      onInput={() => setChanges(true)}
-      onSubmit={(event) => {
-        event.preventDefault();
-        void save(edited(entry, new FormData(event.currentTarget)));
-      }}
-    >
-      {!isNew && <Facts entry={entry} />}
-      <Fields kind={kind} entry={entry} isNew={isNew} />
-      {problem !== undefined && <Trouble problem={problem} />}
-      {write && (
-        <div class="row">
-          <button type="submit" class="main">
-            {isNew ? 'Create' : 'Save'}
-          </button>
-          {!isNew && (
-            <DeleteButton
-              what={`this ${singular[kind]}`}
-              write={{ method: 'DELETE', path }}
-              onDone={() => go({ page: 'access', name: kind })}
-            >
-              <p>Clients that rely on it lose its permissions at once.</p>
-            </DeleteButton>
-          )}
-        </div>
-      )}
-    </form>
+    <>
+      <form
+        class="card item"
+        aria-label={singular[kind]}
+        onInput={() => setChanges(true)}
+        onSubmit={(event) => {
+          event.preventDefault();
+          if (write) save(new FormData(event.currentTarget));
+        }}
+      >
+        {!isNew && <Facts entry={entry} />}
+        <Fields kind={kind} entry={seen} isNew={isNew} />
+        <WriteFailure of={writer} />
+        {write && (
+          <div class="row">
+            <button type="submit" class="main" aria-disabled={writer.isSending}>
+              {isNew ? 'Create' : 'Save'}
+            </button>
+            {!isNew && (
+              <button
+                type="button"
+                disabled={writer.isSending}
+                onClick={() => mayDropUnsaved() && onReload()}
+              >
+                Load the present version
+              </button>
+            )}
+            {!isNew && (
+              <button
+                type="button"
+                class="danger quiet"
+                disabled={writer.isSending}
+                onClick={() => setDeleting(true)}
+              >
+                Delete
+              </button>
+            )}
+          </div>
+        )}
+      </form>
+      {isDeleting && <DeleteEntry kind={kind} entry={seen} onClose={() => setDeleting(false)} />}
+    </>
   );
 }
 

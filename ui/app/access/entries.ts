@@ -25,6 +25,7 @@ export interface AclEntry {
   readonly ServiceIdentities?: readonly Identity<'ServiceName'>[] | null;
   readonly NodeIdentities?: readonly Identity<'NodeName'>[] | null;
   readonly TemplatedPolicies?: readonly { readonly TemplateName: string }[] | null;
+  readonly ModifyIndex?: number;
   readonly Local?: boolean;
   readonly ExpirationTTL?: string;
   readonly ExpirationTime?: string | null;
@@ -37,6 +38,30 @@ type Identity<Name extends string> = Readonly<Record<Name, string>> & {
 
 export function idOf({ AccessorID, ID }: AclEntry): string {
   return AccessorID ?? ID ?? '';
+}
+
+/** How a question names an entry. */
+export function labelOf(entry: AclEntry): string {
+  if (entry.AccessorID === undefined) return entry.Name ?? '';
+  return entry.Description ? `${entry.Description} (${entry.AccessorID})` : entry.AccessorID;
+}
+
+/** The fields of the form in which two entries differ. The order of a list does not count. */
+export function differingFields(a: AclEntry, b: AclEntry): readonly string[] {
+  const contentOf = (entry: AclEntry): Readonly<Record<string, readonly string[]>> => ({
+    name: [entry.Name ?? ''],
+    description: [entry.Description ?? ''],
+    rules: [entry.Rules ?? ''],
+    datacenters: entry.Datacenters ?? [],
+    policies: (entry.Policies ?? []).map(({ ID }) => ID),
+    roles: (entry.Roles ?? []).map(({ ID }) => ID),
+    'service identities': identitiesText(entry).services.split(' '),
+    'node identities': identitiesText(entry).nodes.split(' '),
+  });
+  const [first, second] = [contentOf(a), contentOf(b)];
+  return Object.keys(first).filter(
+    (name) => first[name]?.toSorted().join() !== second[name]?.toSorted().join(),
+  );
 }
 
 /** All that gives a token or role its permissions, by name. */

@@ -7,8 +7,16 @@ import { WriteDialog } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
 import { token } from '../token.ts';
 import { folderOf, keyPath } from '../value.ts';
-import { KeyNames } from './key-names.tsx';
+import { Names } from '../parts/names.tsx';
+import { conflict } from '../write.ts';
+import { isGone } from './writes.ts';
 import { plural } from '../../../compat/text/format.ts';
+
+interface Holder {
+  readonly ID: string;
+  readonly Name: string;
+  readonly Node: string;
+}
 
 const withHolder = ({ Key, Session }: KeyEntry): string => `${Session ?? ''} ${Key}`;
 
@@ -27,18 +35,21 @@ export function DeleteFolder({ prefix, onClose }: { readonly prefix: string; rea
     if (now.ok && (now.body as readonly KeyEntry[]).every((entry) => named.has(withHolder(entry))))
       return undefined;
     setRound(round + 1);
-    return {
-      status: 0,
-      text: 'The folder has changed meanwhile, so nothing was deleted. Read the question again.',
-    };
+    return conflict('The folder has changed meanwhile, so nothing was deleted. Read the question again.');
   };
+  const sessions = useAnswer<readonly Holder[] | null>(
+    entries.value?.some(({ Session }) => Session) ? '/v1/session/list' : undefined,
+    { version: String(round) },
+  );
+  const holders = new Map(sessions.value?.map(({ ID, Name, Node }) => [ID, `${Name || ID} on ${Node}`]));
+  const isApplied = () => isGone(`${keyPath(prefix)}?keys`);
   const count = entries.problem === undefined ? entries.value?.length : undefined;
   return (
     <WriteDialog
       title={`Delete the folder ${visible(prefix)}?`}
       label={count ? `Delete ${plural(count, 'key')}` : 'Delete'}
       isDanger
-      write={count ? { method: 'DELETE', path, check } : undefined}
+      write={count ? { method: 'DELETE', path, check, isApplied } : undefined}
       onDone={() => go({ page: 'keys', name: folderOf(prefix) })}
       onClose={onClose}
     >
@@ -47,16 +58,19 @@ export function DeleteFolder({ prefix, onClose }: { readonly prefix: string; rea
       ) : (
         <Loaded of={entries}>
           {(all) => {
-            const locked = all.filter(({ Session }) => Session).map(({ Key }) => Key);
+            const locked = all.flatMap(({ Key, Session }) =>
+              Session ? `${Key}, held by ${holders.get(Session) ?? `the session ${Session}`}` : [],
+            );
             return (
               <>
-                <p>This permanently deletes {plural(all.length, 'key')}, subfolders included.</p>
                 <p class={locked.length === 0 ? '' : 'notice'}>
                   {locked.length === 0
                     ? 'No key is locked.'
                     : `${plural(locked.length, 'key is', 'keys are')} locked. Another client can take a deleted lock while its holder still works.`}
                 </p>
-                <KeyNames keys={locked} />
+                <Names of={locked} />
+                <p>This permanently deletes {plural(all.length, 'key')}, subfolders included:</p>
+                <Names of={all.map(({ Key }) => Key)} />
               </>
             );
           }}

@@ -4,7 +4,7 @@ import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
-import { KeyNames } from './key-names.tsx';
+import { Names } from '../parts/names.tsx';
 import { isIncomplete, useSessions } from './sessions.ts';
 import { plural } from '../../../compat/text/format.ts';
 
@@ -66,7 +66,7 @@ function Consequences({ session: { Keys, Behavior } }: { readonly session: HeldS
             ? `This releases ${plural(Keys.length, 'lock')} and permanently deletes ${plural(Keys.length, 'key')}:`
             : `This releases ${plural(Keys.length, 'lock')}, and deletes no key:`}
       </p>
-      <KeyNames keys={Keys} />
+      <Names of={Keys} />
       <p class="hint">
         {mayHide &&
           `Locked keys that this token may not read are not listed, and are ${deletes ? 'deleted' : 'released'} too. `}

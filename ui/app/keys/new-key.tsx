@@ -1,13 +1,13 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
-import type { Problem } from '../live.ts';
-import { Loaded, Trouble } from '../parts/loaded.tsx';
+import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
-import { send } from '../parts/write-dialog.tsx';
+import { WriteFailure } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
-import { useStateOfToken } from '../token.ts';
-import { type Format, formatOf, isRewritten, keyPath } from '../value.ts';
+import { type Format, formatOf, isRewritten } from '../value.ts';
 import { useEditor, ValueField } from './value-field.tsx';
-import { useUnsaved } from '../unsaved.ts';
+import { mayDropUnsaved, useUnsaved } from '../unsaved.ts';
+import { conflict, useWrite } from '../write.ts';
+import { keyWrite } from './writes.ts';
 
 /** Stores name and value in one write, which leaves an existing key as it is. */
 export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }) {
@@ -16,23 +16,24 @@ export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly 
   const [name, setName] = useState('');
   const [text, setText] = useState('');
   const [format, setFormat] = useState<Format>();
-  const [problem, setProblem] = useStateOfToken<Problem>();
+  const writer = useWrite();
   useLayoutEffect(() => field.current?.focus(), []);
-  useUnsaved(text !== '');
+  useUnsaved(name !== '' || text !== '');
   const key = prefix + name;
   const isFolder = name.endsWith('/');
-  const create = async (): Promise<void> => {
+  const create = (): void => {
     if (!field.current?.reportValidity()) return;
-    const failure = isRewritten(name)
-      ? { status: 0, text: 'No part of a name can be empty, “.” or “..”. Choose another name.' }
-      : await send({
-          method: 'PUT',
-          path: `${keyPath(key)}?cas=0`,
-          body: isFolder ? '' : text,
-          ifRefused: `${key} exists already, and was not changed. Choose another name.`,
-        });
-    setProblem(failure);
-    if (failure === undefined) go({ page: 'keys', name: key });
+    const write = keyWrite(
+      key,
+      { value: isFolder ? '' : text, flags: '0', cas: 0 },
+      `${key} exists already, and was not changed. Choose another name.`,
+    );
+    const check = () =>
+      Promise.resolve(conflict('No part of a name can be empty, “.” or “..”. Choose another name.'));
+    writer.send(
+      isRewritten(name) ? { method: 'PUT', path: write.path, check } : write,
+      ({ kind }) => kind === 'done' && go({ page: 'keys', name: key }),
+    );
   };
   // This is no form: Enter after the name would store the key before it has its value.
   return (
@@ -64,17 +65,18 @@ export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly 
           )}
         </Loaded>
       )}
-      {problem !== undefined && <Trouble problem={problem} />}
+      <WriteFailure of={writer} />
       <p class="row">
         <button
           type="button"
           class="main"
           disabled={editor.value === undefined}
-          onClick={() => void create()}
+          aria-disabled={writer.isSending}
+          onClick={create}
         >
           Create
         </button>
-        <button type="button" onClick={onClose}>
+        <button type="button" disabled={writer.isSending} onClick={() => mayDropUnsaved() && onClose()}>
           Cancel
         </button>
       </p>

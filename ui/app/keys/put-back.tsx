@@ -4,8 +4,9 @@ import type { KeyEntry } from '../consul.ts';
 import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { mayDropUnsaved } from '../unsaved.ts';
-import { bytesOf, keyPath, readable, withPlainEndings } from '../value.ts';
+import { bytesOf, readable, withPlainEndings } from '../value.ts';
 import type { Draft } from './value-form.tsx';
+import { keyWrite } from './writes.ts';
 import { plural } from '../../../compat/text/format.ts';
 
 /** Puts an earlier value into the editor. Where there is no editor, for a deleted key or a binary value, it asks and writes. */
@@ -50,12 +51,11 @@ export function PutBack(props: {
           title={`Put back ${visible(name)}?`}
           label="Put back"
           isDanger={cas !== 0}
-          write={{
-            method: 'PUT',
-            path: `${keyPath(name)}?cas=${cas}&flags=${earlier.Flags}`,
-            body: bytesOf(earlier.Value),
-            ifRefused: 'Somebody else has written this key meanwhile, so nothing was changed.',
-          }}
+          write={keyWrite(
+            name,
+            { value: bytesOf(earlier.Value), flags: earlier.Flags, cas },
+            'Somebody else has written this key meanwhile, so nothing was changed.',
+          )}
           onDone={close}
           onClose={close}
         >

@@ -3,10 +3,11 @@ import { useState } from 'preact/hooks';
 import type { KeyEntry } from '../consul.ts';
 import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
-import { type Format, formatOf, keyPath, withPlainEndings } from '../value.ts';
+import { type Format, formatOf, withPlainEndings } from '../value.ts';
 import { Difference } from './difference.tsx';
 import type { Editor } from '../editor/editor.ts';
 import { ValueField } from './value-field.tsx';
+import { keyWrite } from './writes.ts';
 
 /** What was typed, and the stored value with which it began. */
 export interface Draft {
@@ -94,13 +95,11 @@ export function ValueForm(props: {
           title={`Save ${visible(entry.Key)}?`}
           label={review.overwrites ? 'Overwrite their change' : 'Save'}
           isDanger={review.overwrites}
-          write={{
-            method: 'PUT',
-            path: `${keyPath(entry.Key)}?cas=${review.version}&flags=${review.flags}`,
-            body: review.after,
-            ifRefused:
-              'Somebody else has written this key meanwhile, so nothing was changed. Cancel to see their change.',
-          }}
+          write={keyWrite(
+            entry.Key,
+            { value: review.after, flags: review.flags, cas: review.version },
+            'Somebody else has written this key meanwhile, so nothing was changed. Cancel to see their change.',
+          )}
           onDone={() => {
             setSaved(review);
             setReview(undefined);

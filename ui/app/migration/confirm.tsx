@@ -1,7 +1,8 @@
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
 import { Dialog } from '../parts/dialog.tsx';
 import { visible } from '../parts/text.ts';
+import { WriteFailure } from '../parts/write-dialog.tsx';
+import { failureText, useWrite } from '../write.ts';
 import { order } from './orders.ts';
 
 /** What every dialog is given. */
@@ -16,6 +17,8 @@ interface Question extends DialogProps {
   /** Of the button that sends the order. */
   readonly label: string;
   readonly isDanger?: boolean;
+  /** The command changes no data, so the dialog may be closed while it runs. */
+  readonly onlyReads?: boolean;
   readonly isReady?: boolean;
   /** The order, by its path below that of the migration. */
   readonly what: string;
@@ -28,24 +31,15 @@ interface Question extends DialogProps {
 /** Asks before an order is sent, sends it, and shows what came of it. */
 export function Confirm(question: Question) {
   const { title, label, isDanger = false, isReady = true, onClose, tell, children } = question;
-  const [state, setState] = useState<{
-    readonly busy?: boolean;
-    readonly problem?: string;
-    readonly body?: unknown;
-  }>({});
-  const send = async (): Promise<void> => {
-    setState({ busy: true });
-    const answer = await order(question.what, question.body);
-    if (answer.ok) {
-      setState({ body: answer.body });
-      tell(question.result(answer.body).said);
-    } else {
-      setState({ problem: answer.problem.text });
-      tell(`${title}: ${answer.problem.text}`);
-    }
-  };
-  if ('body' in state) {
-    const { said, more } = question.result(state.body);
+  const writer = useWrite();
+  const send = (): void =>
+    writer.send(order(question.what, question.body), (outcome) =>
+      tell(
+        outcome.kind === 'done' ? question.result(outcome.body).said : `${title}: ${failureText(outcome)}`,
+      ),
+    );
+  if (writer.outcome?.kind === 'done') {
+    const { said, more } = question.result(writer.outcome.body);
     return (
       <Dialog title={title} onClose={onClose} closeLabel="Close">
         <p class="said">{visible(said)}</p>
@@ -53,29 +47,21 @@ export function Confirm(question: Question) {
       </Dialog>
     );
   }
-  const busy = state.busy === true;
+  const busy = writer.isSending;
   return (
     <Dialog
       title={title}
       onClose={onClose}
       busy={busy}
+      writer={question.onlyReads ? undefined : writer}
       buttons={
-        <button
-          type="button"
-          class={isDanger ? 'danger' : 'main'}
-          disabled={busy || !isReady}
-          onClick={() => void send()}
-        >
+        <button type="button" class={isDanger ? 'danger' : 'main'} disabled={busy || !isReady} onClick={send}>
           {busy ? 'Under way…' : label}
         </button>
       }
     >
       {children}
-      {state.problem !== undefined && (
-        <p class="notice bad" role="alert">
-          {visible(state.problem)}
-        </p>
-      )}
+      <WriteFailure of={writer} />
     </Dialog>
   );
 }

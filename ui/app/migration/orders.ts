@@ -1,5 +1,5 @@
-import { ask, useAnswer, type Answer, type Live } from '../live.ts';
-import { token } from '../token.ts';
+import { useAnswer, type Live } from '../live.ts';
+import type { Write } from '../write.ts';
 
 const base = '/v1/grapevine/migration';
 /** Steps wait for gateways; plans and verifications read all keys. */
@@ -10,12 +10,7 @@ export function useMigrationAnswer(path: string): Live<unknown> {
   return useAnswer(`${base}/${path}`, { timeoutMs });
 }
 
-/** Sends an order, which may take minutes. */
-export function order(what: string, body: object): Promise<Answer> {
-  return ask(`${base}/${what}`, {
-    secret: token.get(),
-    timeoutMs,
-    method: 'PUT',
-    body: JSON.stringify(body),
-  });
+/** A command, which may take minutes. */
+export function order(what: string, body: object): Write {
+  return { method: 'PUT', path: `${base}/${what}`, timeoutMs, body: JSON.stringify(body) };
 }

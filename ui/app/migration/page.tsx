@@ -4,6 +4,9 @@ import { useLive } from '../live.ts';
 import { Link } from '../parts/link.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
+import { WriteFailure } from '../parts/write-dialog.tsx';
+import { failureText, useWrite } from '../write.ts';
+import { ruleName } from './format.ts';
 import { useRights } from '../rights.ts';
 import type { DialogProps } from './confirm.tsx';
 import { ContestedDialog } from './contested-dialog.tsx';
@@ -48,10 +51,9 @@ export function MigrationPage() {
   const open = (make: (props: DialogProps) => ComponentChildren): void => setDialog(() => make);
   const close = (): void => setDialog(undefined);
 
-  const orderNow = async (what: string, body: object, said: string): Promise<void> => {
-    const answer = await order(what, body);
-    log(answer.ok ? said : `Not done: ${answer.problem.text}`);
-  };
+  const writer = useWrite();
+  const orderNow = (what: string, body: object, said: string): void =>
+    writer.send(order(what, body), (outcome) => log(outcome.kind === 'done' ? said : failureText(outcome)));
   const openStep = (target: StepTarget, phase: string): void => {
     const gateways = view?.gateways.map(({ name }) => name) ?? [];
     const evidence = phase === 'cutover' ? runningEvidence(checks.get(ruleKey(target))) : undefined;
@@ -68,7 +70,7 @@ export function MigrationPage() {
     if (what === 'plan') open((props) => <PlanDialog {...props} />);
     else if (what === 'pause') open((props) => <PauseDialog {...props} />);
     else if (what === 'rehearse') open((props) => <RehearseDialog {...props} />);
-    else void orderNow('resume', {}, 'Replication is resumed');
+    else orderNow('resume', {}, 'Replication is resumed');
   };
 
   if (view === undefined)
@@ -96,6 +98,7 @@ export function MigrationPage() {
           Panic
         </button>
       </div>
+      <WriteFailure of={writer} />
       <Loaded of={{ value: view, problem: status.problem }}>
         {(now) => {
           const notices = noticesOf(now, checks);
@@ -113,9 +116,7 @@ export function MigrationPage() {
                 notices={notices}
                 mayOrder={mayOrder}
                 onAllow={(rule) => open((props) => <AllowDeletesDialog {...props} rule={rule} />)}
-                onKeep={(rule) =>
-                  void orderNow('breaker', { prefix: rule.prefix, allow: false }, 'They are kept')
-                }
+                onKeep={(rule) => orderNow('breaker', { prefix: rule.prefix, allow: false }, 'They are kept')}
               />
               <Rules rules={rules} />
               <NewRule view={now} mayOrder={mayOrder} onBegin={openStep} />
@@ -193,17 +194,21 @@ function NewRule(props: {
 }) {
   const { view, mayOrder, onBegin } = props;
   const [prefix, setPrefix] = useState('');
+  const [objection, setObjection] = useState('');
   if (view.rules.length === 0) return null;
   const begin = (event: Event): void => {
     event.preventDefault();
     const ofKeys = view.rules.filter(({ kind }) => kind === 'kv');
-    const own = ofKeys.find((rule) => rule.prefix === prefix);
     // A new rule begins one phase after the rule that the prefix is in.
     const [around] = ofKeys
       .filter((rule) => prefix.startsWith(rule.prefix))
       .toSorted((a, b) => b.prefix.length - a.prefix.length);
-    const phase = phases[Math.min((own ?? around)?.phase ?? 0, phases.length - 2) + 1] ?? 'mirror';
-    onBegin({ kind: 'kv', prefix, step: own?.step ?? 0 }, phase);
+    const at = around?.phase ?? 0;
+    if (around !== undefined && (around.prefix === prefix || at >= phases.indexOf('cutover')))
+      setObjection(
+        `${visible(prefix)} has a rule already: the rule of ${ruleName(around)}, in ${phases[at]}. Use the buttons of that rule.`,
+      );
+    else onBegin({ kind: 'kv', prefix, step: 0 }, phases[at + 1] ?? 'mirror');
   };
   return (
     <form class="card row new-rule" onSubmit={begin}>
@@ -218,12 +223,20 @@ function NewRule(props: {
           placeholder="app/"
           autocomplete="off"
           spellcheck={false}
-          onInput={(event) => setPrefix(event.currentTarget.value)}
+          onInput={(event) => {
+            setPrefix(event.currentTarget.value);
+            setObjection('');
+          }}
         />
       </label>
       <button type="submit" disabled={!mayOrder}>
         Check the first step…
       </button>
+      {objection !== '' && (
+        <p class="notice" role="alert">
+          {objection}
+        </p>
+      )}
     </form>
   );
 }

@@ -1,8 +1,11 @@
 import { useEffect, useState } from 'preact/hooks';
 import { Chip } from '../parts/chip.tsx';
 import { Dialog } from '../parts/dialog.tsx';
+import { Trouble } from '../parts/loaded.tsx';
 import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
+import { WriteFailure } from '../parts/write-dialog.tsx';
+import { failureText, useWrite, type Outcome } from '../write.ts';
 import { Field, type DialogProps } from './confirm.tsx';
 import { duration, ruleName } from './format.ts';
 import { Gates, stoppingOf } from './gates.tsx';
@@ -29,9 +32,8 @@ type State = 'looking' | 'asking' | 'making' | 'made';
 
 /** Shows the dry run of a step, asks for a reason, and then makes the step. */
 export function StepDialog({ target, phase, gateways, evidence, onClose, tell }: Props) {
-  const [state, setState] = useState<State>('looking');
+  const [dry, real] = [useWrite(), useWrite()];
   const [report, setReport] = useState<Report>();
-  const [problem, setProblem] = useState<string>();
   const [reason, setReason] = useState('');
   /** The gates that the box named when the operator ticked it. A gate that turns red later is not among them. */
   const [accepted, setAccepted] = useState<readonly string[]>([]);
@@ -41,9 +43,13 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
   const skippable = stopping.filter(({ passedBy }) => passedBy !== 'nothing').map(({ name }) => name);
   const isAccepted = skippable.every((name) => accepted.includes(name));
 
-  const send = async (dryRun: boolean): Promise<void> => {
-    setState(dryRun ? 'looking' : 'making');
-    const answer = await order('step', {
+  const isMade =
+    real.outcome?.kind === 'done' && ['done', 'waiting'].includes(readReport(real.outcome.body).result);
+  const isLooking = dry.isSending || dry.outcome === undefined;
+  const state: State = isMade ? 'made' : real.isSending ? 'making' : isLooking ? 'looking' : 'asking';
+
+  const send = (dryRun: boolean): void => {
+    const step = order('step', {
       kind: target.kind,
       prefix: target.prefix,
       phase,
@@ -55,14 +61,13 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
       without,
       evidence,
     });
-    const found = answer.ok ? readReport(answer.body) : undefined;
-    setProblem(answer.ok ? undefined : answer.problem.text);
-    if (found !== undefined || dryRun) setReport(found);
-    const isMade = !dryRun && (found?.result === 'done' || found?.result === 'waiting');
-    setState(isMade ? 'made' : 'asking');
-    if (!dryRun) tell(answer.ok ? (found?.message ?? '') : answer.problem.text);
+    (dryRun ? dry : real).send(step, (outcome) => {
+      // After a failure the dry run describes a state that may be over.
+      setReport(outcome.kind === 'done' ? readReport(outcome.body) : undefined);
+      if (!dryRun) tell(outcome.kind === 'done' ? readReport(outcome.body).message : failureText(outcome));
+    });
   };
-  useEffect(() => void send(true), []);
+  useEffect(() => send(true), []);
 
   const isReady =
     state === 'asking' &&
@@ -70,24 +75,24 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
     reason.trim() !== '' &&
     stopping.every(({ passedBy }) => passedBy !== 'nothing') &&
     isAccepted;
-  const isMade = state === 'made';
   return (
     <Dialog
       title={isMade ? `${ruleName(target)}: ${report?.to ?? phase}` : `${ruleName(target)}: to ${phase}`}
       onClose={onClose}
-      closeLabel={isMade ? 'Close' : 'Cancel'}
-      busy={state === 'looking' || state === 'making'}
+      {...(isMade && { closeLabel: 'Close' })}
+      writer={real}
+      busy={state === 'looking'}
       buttons={
         !isMade && (
           <>
-            <button type="button" disabled={state !== 'asking'} onClick={() => void send(true)}>
+            <button type="button" disabled={state !== 'asking'} onClick={() => send(true)}>
               Look again
             </button>
             <button
               type="button"
-              class={stopping.length > 0 ? 'danger' : 'main'}
+              class={stopping.length > 0 || phase === 'final' ? 'danger' : 'main'}
               disabled={!isReady}
-              onClick={() => void send(false)}
+              onClick={() => send(false)}
             >
               Step to {phase}
             </button>
@@ -95,16 +100,19 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
         )
       }
     >
-      <p class="hint">{sayState(state, report)}</p>
-      {problem !== undefined && (
-        <p class="notice bad" role="alert">
-          <Prose text={problem} />
+      <p class="hint">{sayState(state, report, real.outcome)}</p>
+      {(report === undefined || real.outcome?.kind === 'unknown') && <WriteFailure of={real} />}
+      {dry.outcome !== undefined && dry.outcome.kind !== 'done' && <Trouble problem={dry.outcome.problem} />}
+      {!isMade && phase === 'final' && (
+        <p class="notice bad">
+          <strong>This step cannot be undone.</strong> Consul stops receiving changes of {ruleName(target)},
+          so there is no rollback afterwards.
         </p>
       )}
       {!isMade && (
         <Field id="step-reason" label="Reason, kept with the rule" value={reason} onChange={setReason} />
       )}
-      {report !== undefined && <Outcome report={report} />}
+      {report !== undefined && <StepReport report={report} />}
       {!isMade && skippable.length > 0 && (
         <label class="check">
           <input
@@ -136,7 +144,7 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
   );
 }
 
-function sayState(state: State, report: Report | undefined): string {
+function sayState(state: State, report: Report | undefined, sent: Outcome | undefined): string {
   switch (state) {
     case 'looking':
       return 'Dry run: checking every gate…';
@@ -145,12 +153,15 @@ function sayState(state: State, report: Report | undefined): string {
     case 'made':
       return 'The step is made.';
     case 'asking':
-      if (report === undefined) return 'The dry run was refused.';
+      if (sent?.kind === 'unknown')
+        return 'The step may be in force. Close this dialog to see the present phase.';
+      if (report === undefined)
+        return sent?.kind === 'refused' ? 'The gateway has refused the request.' : 'The dry run has failed.';
       return report.dryRun ? 'Dry run: nothing was changed yet.' : 'The step was not made.';
   }
 }
 
-function Outcome({ report }: { readonly report: Report }) {
+function StepReport({ report }: { readonly report: Report }) {
   return (
     <>
       <p class="said">

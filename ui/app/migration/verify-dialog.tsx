@@ -16,6 +16,7 @@ export function VerifyDialog({ rule, ...props }: DialogProps & { readonly rule: 
       {...props}
       title={`Verify ${ruleName(rule)}`}
       label="Compare everything"
+      onlyReads
       what="verify"
       body={{ prefix: rule.prefix, kind: rule.kind }}
       result={(body) => comparison(body, isCatalog)}

@@ -17,6 +17,7 @@ import { KeyHeading } from './keys.tsx';
 import { Download } from '../keys/download.tsx';
 import { KeyHistory } from '../keys/history.tsx';
 import { PutBack } from '../keys/put-back.tsx';
+import { isGone } from '../keys/writes.ts';
 import { useUnsaved } from '../unsaved.ts';
 
 export function KeyPage({ name }: { readonly name: string }) {
@@ -92,6 +93,7 @@ function KeyCard(props: {
             method: 'DELETE',
             path: `${keyPath(entry.Key)}?cas=${entry.ModifyIndex}`,
             ifRefused: 'Somebody else has written this key meanwhile, so it was not deleted.',
+            isApplied: () => isGone(keyPath(entry.Key)),
           }}
           onDone={() => go({ page: 'keys', name: folderOf(entry.Key) })}
         >
@@ -108,10 +110,16 @@ function KeyCard(props: {
   return (
     <article class="card item" aria-label="Value">
       {entry.Session !== undefined && !isDeleted && <Lock key={entry.Session} session={entry.Session} />}
-      {value.kind === 'text' ? (
+      {value.kind === 'text' || props.draft !== undefined ? (
         <Loaded of={editor}>
           {(loaded) => (
-            <ValueForm {...props} editor={loaded} text={value.text}>
+            <ValueForm
+              {...props}
+              editor={loaded}
+              text={
+                value.kind === 'text' ? value.text : `Binary value, ${value.length} bytes: ${value.start}`
+              }
+            >
               {buttons}
             </ValueForm>
           )}

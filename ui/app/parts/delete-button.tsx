@@ -1,7 +1,8 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { visible } from './text.ts';
-import { type Write, WriteDialog } from './write-dialog.tsx';
+import type { Write } from '../write.ts';
+import { WriteDialog } from './write-dialog.tsx';
 
 /** Asks, and then sends the deletion as it was when the question appeared. */
 export function DeleteButton(props: {

@@ -1,5 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import type { Writer } from '../write.ts';
 
 /** A dialog that is open as long as it is shown. Its buttons stay in sight, however long the text is. */
 export function Dialog(props: {
@@ -7,12 +8,16 @@ export function Dialog(props: {
   readonly onClose: () => void;
   readonly closeLabel?: string;
   readonly busy?: boolean;
+  /** A write that was sent cannot be cancelled, so the dialog stays until it has the outcome. */
+  readonly writer?: Writer | undefined;
   /** The text may be long and has no controls, so the keyboard must be able to scroll it. */
   readonly scrolls?: boolean;
   readonly buttons?: ComponentChildren;
   readonly children: ComponentChildren;
 }) {
-  const { title, onClose, closeLabel = 'Cancel', busy = false, scrolls = false, buttons, children } = props;
+  const { title, onClose, writer, busy = false, scrolls = false, buttons, children } = props;
+  const isSending = writer?.isSending === true;
+  const closeLabel = props.closeLabel ?? (writer?.outcome?.kind === 'unknown' ? 'Close' : 'Cancel');
   const element = useRef<HTMLDialogElement>(null);
   const heading = useRef<HTMLHeadingElement>(null);
   useEffect(() => {
@@ -28,7 +33,14 @@ export function Dialog(props: {
     if (element.current?.contains(document.activeElement) === false) heading.current?.focus();
   });
   return (
-    <dialog ref={element} aria-labelledby="dialog-title" aria-busy={busy} onClose={onClose}>
+    <dialog
+      ref={element}
+      aria-labelledby="dialog-title"
+      aria-busy={busy || isSending}
+      onCancel={(event) => isSending && event.preventDefault()}
+      // Browsers let a second Escape close a dialog in any case.
+      onClose={() => (isSending ? element.current?.showModal() : onClose())}
+    >
       <form onSubmit={(event) => event.preventDefault()} onClickCapture={ignoreSecondClick}>
         <h2 id="dialog-title" ref={heading} tabIndex={-1}>
           {title}
@@ -37,9 +49,13 @@ export function Dialog(props: {
           {children}
         </div>
         <div class="row end">
-          <button type="button" onClick={() => element.current?.close()}>
-            {closeLabel}
-          </button>
+          {isSending ? (
+            <span class="hint">Sending…</span>
+          ) : (
+            <button type="button" onClick={() => element.current?.close()}>
+              {closeLabel}
+            </button>
+          )}
           {buttons}
         </div>
       </form>

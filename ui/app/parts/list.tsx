@@ -86,6 +86,8 @@ export function Search(props: {
         value={value}
         autocomplete="off"
         spellcheck={false}
+        // In a form, Enter would submit it.
+        onKeyDown={(event) => event.key === 'Enter' && event.preventDefault()}
         onInput={(event) => onChange(event.currentTarget.value)}
       />
       {hint !== undefined && <span class="hint">{hint}</span>}

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import type { Live, Problem } from '../live.ts';
-import { visible } from './text.ts';
+import { Prose } from './prose.tsx';
 import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
 
 /** What an answer shows, once there is one. A problem stands above the last answer, which may be old then. */
@@ -23,7 +23,7 @@ export function Loaded<T>(props: {
 export function Trouble({ problem }: { readonly problem: Problem }) {
   return (
     <p class="notice bad" role="alert">
-      {visible(problem.text)}
+      <Prose text={problem.text} />
       {problem.status === 403 &&
         (problem.text.includes('ACL not found')
           ? ': this token is unknown or has expired. Enter another with the button “Token”.'
