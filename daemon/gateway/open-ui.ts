@@ -51,7 +51,10 @@ async function report(
   const isAllowed = caller.rights.allowsPlain('operator', 'read');
   const refusal = refusalOf(caller) ?? (isAllowed ? undefined : denied(caller, 'operator', 'read'));
   if (refusal !== undefined) return { status: refusal.status, body: String(refusal.body) };
-  const { status, body } = await migration.ask('report', {}, caller);
+  const given = ['reveal', 'evidence']
+    .filter((name) => query.has(name))
+    .map((name) => [name, query.get(name)] as const);
+  const { status, body } = await migration.ask('report', Object.fromEntries(given), caller);
   if (status !== 200) return { status, body: typeof body === 'string' ? body : JSON.stringify(body) };
   const [{ parseReport }, { reportHtml }] = await Promise.all([
     import('../../migration/report/parse.ts'),

@@ -289,9 +289,20 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     },
     quarantine: (query, handedOn) => {
       const { prefix = '', after = '' } = query;
-      return atOwner(prefix, 'quarantine', { body: query, handedOn }, async () =>
-        done(reverse.contested(prefix, after, contestedShown)),
-      );
+      return atOwner(prefix, 'quarantine', { body: query, handedOn }, async () => {
+        if (query['value'] === undefined) return done(reverse.contested(prefix, after, contestedShown));
+        const [row] = reverse.contested(prefix, '', 1);
+        if (row?.key !== prefix) return done([]);
+        if (!hasConsul(context)) return noSource;
+        const reading = await context.consul.readKey(prefix);
+        if (reading.kind === 'trouble') return { status: 500, body: reading.why };
+        return done([
+          {
+            ...row,
+            value: reading.kind === 'absent' ? null : Buffer.from(reading.entry.value).toString('base64'),
+          },
+        ]);
+      });
     },
     'acl-check': (query, handedOn) =>
       doAt(readerName(), 'acl-check', { body: query, handedOn }, withConsul(parts.checkTakeOver)),

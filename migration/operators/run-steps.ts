@@ -77,7 +77,7 @@ export function nextStep(
   if (behind !== undefined && ahead !== undefined) {
     return err(
       `${subjectText(behind.subject)} would move forward to ${to}, and ${subjectText(ahead.subject)} would roll back. ` +
-        'Name the prefixes, or use -kind',
+        'Name the prefixes, or move a single rule with `migrate phase`',
     );
   }
   const [first] = open;

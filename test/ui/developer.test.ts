@@ -232,6 +232,35 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     ]);
   });
 
+  test('is offered no write that the token or the gateway would refuse', async () => {
+    const SecretID = '77777777-aaaa-4bbb-8ccc-888888888888';
+    const Rules =
+      'acl = "read" key_prefix "" { policy = "read" } key "own" { policy = "write" } session_prefix "" { policy = "read" }';
+    await put('acl/policy', { Name: 'reader', Rules });
+    await put('acl/token', { SecretID, Policies: [{ Name: 'reader' }] });
+    const id = await lock({ Name: 'foreign' }, 'common/locked');
+    await page.goto(`${gateway.url}/ui/keys`);
+    await logIn(SecretID);
+    await page.getByText('This token may not create keys here').waitFor();
+    expect(await button('New key').count()).toBe(0);
+    await page.getByRole('searchbox').fill('own');
+    await button('New key').click();
+    await button('Create').click();
+    await page.getByRole('heading', { name: 'own' }).waitFor();
+    await page.goto(`${gateway.url}/ui/locks`);
+    await button('End session foreign').and(page.locator(':disabled')).waitFor();
+    await page.getByRole('link', { name: 'common/locked' }).click();
+    await page.getByText('(foreign)').waitFor();
+    await button('End session').waitFor({ state: 'detached' });
+    await put(`session/destroy/${id}`);
+    await page.goto(`${gateway.url}/ui/access/policies`);
+    await page.getByRole('link', { name: 'reader' }).waitFor();
+    await button('New policy').waitFor({ state: 'detached' });
+    await page.getByRole('link', { name: 'reader' }).click();
+    await page.getByText('You may not change ACLs here.').waitFor();
+    expect(await page.getByRole('form').getByRole('button').count()).toBe(0);
+  });
+
   test('deletes a folder after a question that counts its keys and names its locks', async () => {
     for (const key of ['old/a', 'old/deep/b', 'older']) await put(`kv/shop/${key}`, 'x');
     await lock({ Name: 'worker' }, 'shop/old/deep/leader');

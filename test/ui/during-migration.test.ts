@@ -115,6 +115,15 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
     expect(await row('cron').locator('td a').filter({ hasText: '/' }).textContent()).toBe('jobs/leader');
   });
 
+  test('a token that may only read is offered no step and no panic', async () => {
+    await ask('PUT', 'acl/policy', { Name: 'watcher', Rules: 'operator = "read"' });
+    const { SecretID } = await ask('PUT', 'acl/token', { Policies: [{ Name: 'watcher' }] });
+    await page.addInitScript(`sessionStorage.setItem('grapevine-token', '${String(SecretID)}')`);
+    await open('migration');
+    await page.getByText('Commands need a token with operator:write.').waitFor();
+    expect(await page.locator('main button:enabled').count()).toBe(0);
+  });
+
   describe.each([
     { stage: 'in shadow', commands: [['run', '-to=shadow', ...short]], owner: 'Consul' },
     {

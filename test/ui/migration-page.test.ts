@@ -6,7 +6,8 @@ import { source as accessibilityChecker } from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { startConsulHost } from '../support/consul-host.ts';
-import { startGateway, type GatewayProcess } from '../support/gateway-process.ts';
+import { runCommand } from '../support/agent-process.ts';
+import { gatewayCommand, startGateway, type GatewayProcess } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../support/real-consul.ts';
 import { mostGates } from '../support/skips.ts';
 import { until } from '../support/until.ts';
@@ -229,6 +230,47 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
       await button('On to final: over/').click();
       await page.getByText('This step cannot be undone.').waitFor();
       await button('Cancel').click();
+    });
+
+    test('contested keys show both values, and either can be kept', async () => {
+      const valueAt = async (url: string, key: string) =>
+        (await fetch(`${url}/v1/kv/over/${key}?raw`)).text();
+      for (const key of ['x', 'y']) {
+        await fetch(`${consul.url}/v1/kv/over/${key}`, { method: 'PUT', body: 'theirs' });
+        await fetch(`${gateway.url}/v1/kv/over/${key}`, { method: 'PUT', body: 'ours' });
+      }
+      await card('over/').getByText('2 contested keys').waitFor();
+      for (const [key, label, value] of [
+        ['x', 'Keep Consul’s', 'theirs'],
+        ['y', 'Keep the gateways’', 'ours'],
+      ] as const) {
+        await button('Contested keys of over/').click();
+        const values = page.getByRole('region', { name: `over/${key}`, exact: true }).locator('pre');
+        await values.first().waitFor();
+        expect(await values.allTextContents()).toEqual(['ours', 'theirs']);
+        await button(`${label}: over/${key}`).click();
+        await button('Overwrite').click();
+        await page.getByRole('dialog').getByText('They are replicated to Consul again.').waitFor();
+        await button('Close').click();
+        await until(
+          async () =>
+            (await valueAt(consul.url, key)) === value && (await valueAt(gateway.url, key)) === value,
+        );
+      }
+    });
+
+    test('the rule around it shows a command that moves that rule alone', async () => {
+      await mirror('ove', 1);
+      const command = await card('ove').getByText('grapevine migrate').last().innerText();
+      expect(command).toBe('grapevine migrate phase ove dual');
+      const [program, ...first] = gatewayCommand();
+      const env = { CONSUL_HTTP_ADDR: gateway.url };
+      await until(
+        async () =>
+          (await runCommand(program, [...first, ...command.split(' ').slice(1)], { env })).code === 0,
+      );
+      await phaseOf('ove').getByText('dual').waitFor();
+      expect(await phaseOf('over/').textContent()).toBe('cutover');
     });
 
     test('a rollback whose response is lost has an unknown outcome', async () => {

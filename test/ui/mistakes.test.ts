@@ -285,6 +285,41 @@ describeBrowser('the pages guard against slips of the hand', describe, () => {
     await api.untilKey('turns-binary', 'DRAFT');
   });
 
+  test('what cannot be deleted has no Delete', async () => {
+    const own = await api.json<Entry>('/v1/acl/token/self');
+    const reserved = '00000000-0000-0000-0000-00000000000';
+    for (const path of [`policies/${reserved}1`, `tokens/${reserved}2`, `tokens/${own.AccessorID}`]) {
+      await open(`access/${path}`);
+      await button('Save').waitFor();
+      expect([path, await button('Delete').count()]).toEqual([path, 0]);
+    }
+  });
+
+  test('all keys of a deleted folder can be listed', async () => {
+    await api.json(
+      '/v1/txn',
+      Array.from({ length: 30 }, (_, n) => ({ KV: { Verb: 'set', Key: `gone/${n}`, Value: '' } })),
+    );
+    await api.ask('DELETE', '/v1/kv/gone/?recurse');
+    await open('keys/gone/');
+    await button('List more changes').click();
+    const changes = page.getByRole('table', { name: 'Recent changes' }).getByRole('link');
+    await changes.nth(20).waitFor();
+    expect(await changes.count()).toBe(30);
+  });
+
+  test('the value of a key that ends in a slash can be opened and changed', async () => {
+    await api.putKey('slash/', 'hidden');
+    await open('keys/slash/');
+    await link('(the key itself)').click();
+    expect(await textbox('Value').innerText()).toBe('hidden');
+    await page.reload();
+    await textbox('Value').fill('found');
+    await button('Save…').click();
+    await button('Save').click();
+    await api.untilKey('slash/', 'found');
+  });
+
   test('the search finds a key in any folder below', async () => {
     await api.putKey('app/eu/db/Password', 'v');
     await open('keys');

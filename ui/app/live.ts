@@ -36,6 +36,10 @@ export function isDenied(problem: Problem | undefined): boolean {
   return problem?.status === 403 && problem.text.includes('Permission denied');
 }
 
+export function isUnknownToken(problem: Problem | undefined): boolean {
+  return problem?.status === 403 && problem.text.includes('ACL not found');
+}
+
 /**
  * Asks for a path, and again whenever the answer changes. One request waits at the gateway while the tab is visible, and
  * none while it is hidden. Without a path nothing is asked. `pauseMs`: between an answer and the next question. Left out, there

@@ -97,7 +97,10 @@ function App() {
           </p>
         )}
         <TokenPrompt />
-        <Page key={`${logouts} ${place.datacenter} ${place.page} ${place.name}`} {...place} />
+        <Page
+          key={`${logouts} ${place.datacenter} ${place.page} ${place.name} ${place.isValue}`}
+          {...place}
+        />
       </main>
     </RightsProvider>
   );
@@ -110,7 +113,7 @@ function shownPages(migrates: boolean, { datacenter }: Place): readonly PageName
   );
 }
 
-function Page({ page, name }: Place) {
+function Page({ page, name, isValue }: Place) {
   switch (page) {
     case 'overview':
       return <OverviewPage />;
@@ -120,7 +123,11 @@ function Page({ page, name }: Place) {
       return name === '' ? <NodesPage /> : <NodePage name={name} />;
     case 'keys':
       if (isRewritten(name)) return <UnreachableKey name={name} />;
-      return name === '' || name.endsWith('/') ? <KeysPage prefix={name} /> : <KeyPage name={name} />;
+      return name === '' || (name.endsWith('/') && !isValue) ? (
+        <KeysPage prefix={name} />
+      ) : (
+        <KeyPage name={name} />
+      );
     case 'locks':
       return <LocksPage />;
     case 'top':

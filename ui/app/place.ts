@@ -10,6 +10,8 @@ export interface Place {
   readonly page: PageName;
   /** The service, node, key or prefix that the page is about; empty for a list. */
   readonly name: string;
+  /** A name that ends in `/` means the key of that name, and not the folder. */
+  readonly isValue?: boolean;
   /** Empty for the gateway's own. A link without it stays in the datacenter that is shown. */
   readonly datacenter?: string;
 }
@@ -83,12 +85,14 @@ export function shownDatacenter(): string {
   return named === ownDatacenter || !servesOtherDatacenters(placeOf(path).page) ? '' : (named ?? '');
 }
 
-export function addressOf({ page, name, datacenter = shownDatacenter() }: Place): string {
-  const query =
-    datacenter !== '' && servesOtherDatacenters(page) ? `?dc=${encodeURIComponent(datacenter)}` : '';
+export function addressOf({ page, name, isValue = false, datacenter = shownDatacenter() }: Place): string {
+  const query = new URLSearchParams({
+    ...(datacenter !== '' && servesOtherDatacenters(page) && { dc: datacenter }),
+    ...(isValue && name.endsWith('/') && { show: 'value' }),
+  }).toString();
   // With its slashes escaped, the name stays as it is.
   const path = isRewritten(name) ? encodeURIComponent(name) : escapedPath(name);
-  return `${base}${page}${name === '' ? '' : `/${path}`}${query}`;
+  return `${base}${page}${name === '' ? '' : `/${path}`}${query && `?${query}`}`;
 }
 
 const moved = 'grapevine-moved';
@@ -96,10 +100,13 @@ const moved = 'grapevine-moved';
 /** The address of the page that is shown. */
 let shownUrl = new URL(location.href);
 
-function mayLeaveFor({ pathname, searchParams }: URL): boolean {
-  const isSamePage =
-    pathname === shownUrl.pathname && searchParams.get('dc') === shownUrl.searchParams.get('dc');
-  return isSamePage || mayDropUnsaved();
+/** The parts of an address that choose the page. A search is not among them. */
+export function pageOf({ pathname, searchParams }: URL): string {
+  return JSON.stringify([pathname, searchParams.get('dc'), searchParams.get('show')]);
+}
+
+function mayLeaveFor(address: URL): boolean {
+  return pageOf(address) === pageOf(shownUrl) || mayDropUnsaved();
 }
 
 // Back and Forward cannot be cancelled, so the address is put back.
@@ -147,6 +154,7 @@ export function usePlace(): Place {
   const read = (): Place => ({
     ...placeOf(location.pathname.slice(base.length)),
     datacenter: shownDatacenter(),
+    isValue: new URLSearchParams(location.search).get('show') === 'value',
   });
   const [place, setPlace] = useState(read);
   useMoves(() => setPlace(read()));

@@ -1,8 +1,8 @@
 import { createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import { ask } from './live.ts';
+import { ask, isUnknownToken } from './live.ts';
 import { base } from './place.ts';
-import { token } from './token.ts';
+import { token, useStateOfToken } from './token.ts';
 
 /** Whether the gateway takes writes from this browser; ACLs may still refuse one. */
 export interface Rights {
@@ -51,23 +51,56 @@ export function useAskedRights(): Rights {
   return rights;
 }
 
+/** Consul takes so many questions in one request. */
+const questionsMax = 64;
+
+/** By segment, whether the token has a permission. Only the first few hundred segments are asked about. */
+export function usePermissions(
+  Resource: string,
+  Access: string,
+  segments: readonly string[],
+): ReadonlyMap<string, boolean> {
+  const secret = token.use();
+  const { deniesByDefault } = useRights();
+  const [answers, setAnswers] = useStateOfToken<ReadonlyMap<string, boolean>>();
+  const asked = [...new Set(segments)].slice(0, 4 * questionsMax).toSorted();
+  // Without a token all pages are offered, so that one can see what a login is good for.
+  const isAsked = secret !== '' || (deniesByDefault && Access !== 'read');
+  useEffect(() => {
+    if (!isAsked) return undefined;
+    const stop = new AbortController();
+    const askFrom = async (at: number): Promise<readonly (readonly [string, boolean])[]> => {
+      const some = asked.slice(at, at + questionsMax);
+      if (some.length === 0) return [];
+      const body = JSON.stringify(some.map((Segment) => ({ Resource, Access, Segment })));
+      const answer = await ask('/v1/internal/acl/authorize', {
+        secret,
+        method: 'POST',
+        body,
+        signal: stop.signal,
+      });
+      if (!answer.ok)
+        return some.map((segment) => [segment, Access === 'read' || !isUnknownToken(answer.problem)]);
+      const verdicts = answer.body as readonly { readonly Allow: boolean }[] | null;
+      return [
+        ...some.map((segment, n) => [segment, verdicts?.[n]?.Allow !== false] as const),
+        ...(await askFrom(at + questionsMax)),
+      ];
+    };
+    void askFrom(0).then((all) => stop.signal.aborted || setAnswers(new Map(all)));
+    return () => stop.abort();
+  }, [secret, isAsked, Resource, Access, JSON.stringify(asked)]);
+  return answers ?? new Map();
+}
+
 /** Whether the token has a permission. True until the gateway says otherwise: it checks every request anyway. */
 export function useMay(Resource: string, Access: string, Segment = ''): boolean {
-  const secret = token.use();
-  const [isAllowed, setAllowed] = useState(true);
-  useEffect(() => {
-    setAllowed(true);
-    // Without a token everything is offered, so that one can see what a login is good for.
-    if (secret === '') return undefined;
-    const stop = new AbortController();
-    const body = JSON.stringify([{ Resource, Access, Segment }]);
-    void ask('/v1/internal/acl/authorize', { secret, method: 'POST', body, signal: stop.signal }).then(
-      (answer) => {
-        if (answer.ok)
-          setAllowed((answer.body as readonly { readonly Allow: boolean }[] | null)?.[0]?.Allow !== false);
-      },
-    );
-    return () => stop.abort();
-  }, [secret, Resource, Access, Segment]);
+  const [isAllowed = true] = usePermissions(Resource, Access, [Segment]).values();
   return isAllowed;
+}
+
+/** Whether a write is offered: the gateway takes writes from this browser, and the token has the permission. */
+export function useMayWrite(Resource: string, Segment = ''): boolean {
+  const isAllowed = useMay(Resource, 'write', Segment);
+  return useRights().write && isAllowed;
 }

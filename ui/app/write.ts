@@ -1,5 +1,6 @@
 import { useRef, useState } from 'preact/hooks';
 import { ask, type Problem } from './live.ts';
+import { pageOf } from './place.ts';
 import { token, useStateOfToken } from './token.ts';
 
 // Every form and dialog writes through `useWrite`. It is editing, then sending, and then has one of the outcomes below.
@@ -55,7 +56,7 @@ export function useWrite(): Writer {
   return { isSending, outcome, send };
 }
 
-const shownPage = (): string => `${location.pathname} ${new URLSearchParams(location.search).get('dc')}`;
+const shownPage = (): string => pageOf(new URL(location.href));
 
 async function outcomeOf(write: Write, isWanted: () => boolean): Promise<Outcome> {
   const outcome = await attempt(write, isWanted);

@@ -112,7 +112,9 @@ export const declarations: Readonly<Record<string, Declaration>> = {
   'GET migration/report': read('counts; with `reveal` the names of entries that differ'),
   'GET migration/samples': read('as the report'),
   'GET migration/usage': read('prefixes, and the accessors and addresses of their clients'),
-  'GET migration/quarantine': read('contested keys'),
+  'GET migration/quarantine': read(
+    "contested keys; with `value` Consul's value of the key that `prefix` names",
+  ),
   'GET migration/acl-check': { requires: ['acl:write'], reveals: "whether Consul's ACLs can be imported" },
   'PUT migration/acl-pause': {
     requires: ['acl:write'],

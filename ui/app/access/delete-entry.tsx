@@ -5,7 +5,6 @@ import { Names } from '../parts/names.tsx';
 import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
-import { token } from '../token.ts';
 import { grantsOf, idOf, labelOf, singular, type AclEntry, type AclKind } from './entries.ts';
 import { deletion } from './writes.ts';
 
@@ -74,7 +73,6 @@ function TokenUse({ entry }: { readonly entry: AclEntry }) {
   const grants = grantsOf(entry);
   return (
     <>
-      {entry.SecretID === token.get() && <p class="notice">You are logged in with this token.</p>}
       <p>Clients that use it are refused at once.{grants.length > 0 && ' It gives them:'}</p>
       <Names of={grants} />
     </>

@@ -4,11 +4,12 @@ import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
-import { useRights } from '../rights.ts';
+import { useMayWrite } from '../rights.ts';
+import { token } from '../token.ts';
 import { mayDropUnsaved, useUnsaved } from '../unsaved.ts';
 import { useWrite } from '../write.ts';
 import { DeleteEntry } from './delete-entry.tsx';
-import { edited, idOf, singular, type AclEntry, type AclKind } from './entries.ts';
+import { edited, idOf, isBuiltIn, singular, type AclEntry, type AclKind } from './entries.ts';
 import { Fields } from './fields.tsx';
 import { creation, entryPath, newAccessorId, update } from './writes.ts';
 
@@ -47,7 +48,9 @@ function Form(props: {
   readonly onReload: () => void;
 }) {
   const { kind, entry, isNew, onReload } = props;
-  const { write } = useRights();
+  const write = useMayWrite('acl');
+  // A token cannot delete itself.
+  const mayDelete = !isNew && !isBuiltIn(entry) && entry.SecretID !== token.get();
   const writer = useWrite();
   // The fields keep the version with which they began, even if the entry is read again with another token.
   const [seen] = useState(() => (isNew && kind === 'tokens' ? { AccessorID: newAccessorId() } : entry));
@@ -77,6 +80,7 @@ function Form(props: {
         {!isNew && <Facts entry={entry} />}
         <Fields kind={kind} entry={seen} isNew={isNew} />
         <WriteFailure of={writer} />
+        {!write && <p class="hint">You may not change ACLs here.</p>}
         {write && (
           <div class="row">
             <button type="submit" class="main" aria-disabled={writer.isSending}>
@@ -91,7 +95,7 @@ function Form(props: {
                 Load the present version
               </button>
             )}
-            {!isNew && (
+            {mayDelete && (
               <button
                 type="button"
                 class="danger quiet"

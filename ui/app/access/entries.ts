@@ -123,3 +123,8 @@ export function edited(entry: AclEntry, form: FormData): AclEntry {
 function words(text: string, separator: RegExp): readonly string[] {
   return text.split(separator).filter((word) => word !== '');
 }
+
+/** The anonymous token and the built-in policies cannot be deleted, and the rules of those policies are fixed. */
+export function isBuiltIn(entry: AclEntry): boolean {
+  return idOf(entry).startsWith('00000000-0000-0000-0000-0000000000');
+}

@@ -3,7 +3,7 @@ import { useAnswer } from '../live.ts';
 import { Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
-import { identitiesText, type AclEntry, type AclKind, type AclLink } from './entries.ts';
+import { identitiesText, isBuiltIn, type AclEntry, type AclKind, type AclLink } from './entries.ts';
 
 /** The fields of a token, policy or role. Their names are those of the API. */
 export function Fields(props: { readonly kind: AclKind; readonly entry: AclEntry; readonly isNew: boolean }) {
@@ -17,7 +17,13 @@ export function Fields(props: { readonly kind: AclKind; readonly entry: AclEntry
         <>
           <label>
             Rules (HCL or JSON)
-            <textarea name="Rules" rows={10} spellcheck={false} defaultValue={entry.Rules ?? ''} />
+            <textarea
+              name="Rules"
+              rows={10}
+              readOnly={isBuiltIn(entry)}
+              spellcheck={false}
+              defaultValue={entry.Rules ?? ''}
+            />
           </label>
           <Text
             label="Datacenters"

@@ -1,4 +1,4 @@
-import { ask, type Problem } from '../live.ts';
+import { ask, isUnknownToken, type Problem } from '../live.ts';
 import { token } from '../token.ts';
 import { conflict, type Write } from '../write.ts';
 import { differingFields, idOf, singular, type AclEntry, type AclKind } from './entries.ts';
@@ -8,9 +8,9 @@ export function entryPath(kind: AclKind, id: string): string {
 }
 
 /** Old versions of Consul respond with 403 both for a missing entry and for an unknown token of the caller. */
-export async function isMissing({ status, text }: Problem): Promise<boolean> {
-  if (status === 404) return true;
-  if (status !== 403 || !text.includes('ACL not found')) return false;
+export async function isMissing(problem: Problem): Promise<boolean> {
+  if (problem.status === 404) return true;
+  if (!isUnknownToken(problem)) return false;
   return token.get() === '' || (await ask('/v1/acl/token/self', { secret: token.get() })).ok;
 }
 

@@ -16,6 +16,7 @@ import { plural } from '../../../compat/text/format.ts';
 
 const historyPath = (name: string): string => `/v1/grapevine/history/kv/${escapedPath(name)}`;
 const everyMs = 2000;
+const limitMax = 1000;
 
 /** The changes of a key. `actions` gives the buttons for an earlier value. */
 export function KeyHistory(props: {
@@ -36,7 +37,7 @@ export function KeyHistory(props: {
               isNewest={at === 0}
             />
           ))}
-          {limit < 1000 && changes.some(({ Skipped }) => Skipped > 0) && (
+          {limit < limitMax && changes.some(({ Skipped }) => Skipped > 0) && (
             <p class="row">
               <button type="button" onClick={() => setLimit(10 * limit)}>
                 List more changes
@@ -51,26 +52,44 @@ export function KeyHistory(props: {
 
 /** The last change of each key below a prefix. It is the only way to a deleted key. */
 export function RecentChanges({ prefix }: { readonly prefix: string }) {
+  const [limit, setLimit] = useState(20);
+  const { value, problem } = useAnswer<KeyHistoryBody>(`${historyPath(prefix)}?recurse&limit=${limit}`);
+  // The gateway's advice is meant for the command line. Here a button raises the limit, as far as it goes.
+  const notes = value?.Notes.map((note) => note.replace(', or raise the limit', '')) ?? [];
   return (
-    <Recorded title="Recent changes" of={useAnswer(`${historyPath(prefix)}?recurse`)}>
+    <Recorded title="Recent changes" of={{ value: value && { ...value, Notes: notes }, problem }}>
       {(changes) => (
-        <List
-          label="Recent changes"
-          rows={changes}
-          keyOf={({ Key }) => Key}
-          empty="No change is recorded here"
-          columns={[
-            { title: 'Time', cell: (change) => <Time of={change.Time} /> },
-            { title: 'Key', cell: ({ Key }) => <Link to={{ page: 'keys', name: Key }}>{visible(Key)}</Link> },
-            {
-              title: 'Last change',
-              cell: (change) =>
-                visible(
-                  `${change.Action} ${authorText(change)}${change.GapAfter ? `. ${gapTexts.after}` : ''}`,
+        <>
+          <List
+            label="Recent changes"
+            rows={changes}
+            keyOf={({ Key }) => Key}
+            empty="No change is recorded here"
+            columns={[
+              { title: 'Time', cell: (change) => <Time of={change.Time} /> },
+              {
+                title: 'Key',
+                cell: ({ Key }) => (
+                  <Link to={{ page: 'keys', name: Key, isValue: true }}>{visible(Key)}</Link>
                 ),
-            },
-          ]}
-        />
+              },
+              {
+                title: 'Last change',
+                cell: (change) =>
+                  visible(
+                    `${change.Action} ${authorText(change)}${change.GapAfter ? `. ${gapTexts.after}` : ''}`,
+                  ),
+              },
+            ]}
+          />
+          {limit < limitMax && changes.length >= limit && (
+            <p class="row">
+              <button type="button" onClick={() => setLimit(limitMax)}>
+                List more changes
+              </button>
+            </p>
+          )}
+        </>
       )}
     </Recorded>
   );

@@ -10,10 +10,18 @@ import { conflict, useWrite } from '../write.ts';
 import { keyWrite } from './writes.ts';
 
 /** Stores name and value in one write, which leaves an existing key as it is. */
-export function NewKey({ prefix, onClose }: { readonly prefix: string; readonly onClose: () => void }) {
+export function NewKey({
+  prefix,
+  firstName,
+  onClose,
+}: {
+  readonly prefix: string;
+  readonly firstName: string;
+  readonly onClose: () => void;
+}) {
   const editor = useEditor();
   const field = useRef<HTMLInputElement>(null);
-  const [name, setName] = useState('');
+  const [name, setName] = useState(firstName);
   const [text, setText] = useState('');
   const [format, setFormat] = useState<Format>();
   const writer = useWrite();

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { Dialog } from '../parts/dialog.tsx';
 import { visible } from '../parts/text.ts';
 import { WriteFailure } from '../parts/write-dialog.tsx';
-import { failureText, useWrite } from '../write.ts';
+import { failureText, useWrite, type Write } from '../write.ts';
 import { order } from './orders.ts';
 
 /** What every dialog is given. */
@@ -23,6 +23,7 @@ interface Question extends DialogProps {
   /** The order, by its path below that of the migration. */
   readonly what: string;
   readonly body: object;
+  readonly check?: Write['check'];
   /** What the answer says. */
   readonly result: (body: unknown) => { readonly said: string; readonly more?: ComponentChildren };
   readonly children: ComponentChildren;
@@ -33,10 +34,12 @@ export function Confirm(question: Question) {
   const { title, label, isDanger = false, isReady = true, onClose, tell, children } = question;
   const writer = useWrite();
   const send = (): void =>
-    writer.send(order(question.what, question.body), (outcome) =>
-      tell(
-        outcome.kind === 'done' ? question.result(outcome.body).said : `${title}: ${failureText(outcome)}`,
-      ),
+    writer.send(
+      { ...order(question.what, question.body), ...(question.check && { check: question.check }) },
+      (outcome) =>
+        tell(
+          outcome.kind === 'done' ? question.result(outcome.body).said : `${title}: ${failureText(outcome)}`,
+        ),
     );
   if (writer.outcome?.kind === 'done') {
     const { said, more } = question.result(writer.outcome.body);

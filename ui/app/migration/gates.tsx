@@ -3,7 +3,7 @@ import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { ruleName } from './format.ts';
 import { runningEvidence, type Gate, type RuleChecks } from './rule-checks.ts';
-import type { Rule } from './status.ts';
+import { phases, type Rule } from './status.ts';
 import { plural } from '../../../compat/text/format.ts';
 
 const words = { green: '✓ green', red: '✕ red', unknown: '? unknown' } as const;
@@ -74,9 +74,11 @@ function order({ state, isWaiting }: Gate): number {
 /** The next steps that a rule may take, with their gates. */
 export function NextSteps({
   rule,
+  rules,
   checks,
 }: {
   readonly rule: Rule;
+  readonly rules: readonly Rule[];
   readonly checks: RuleChecks | undefined;
 }) {
   if (rule.phase === 6) return null;
@@ -93,7 +95,7 @@ export function NextSteps({
           </h4>
           <Gates gates={gates} of={`${name} before ${to}`} />
           <p class="hint">
-            In a terminal: <code>{visible(runCommand(rule, to, runningEvidence(checks)))}</code>
+            In a terminal: <code>{visible(stepCommand(rule, rules, to, runningEvidence(checks)))}</code>
           </p>
         </section>
       ))}
@@ -101,11 +103,25 @@ export function NextSteps({
   );
 }
 
-/** The command that the manual teaches for a step. */
-function runCommand({ kind, prefix }: Rule, to: string, evidence: string | undefined): string {
+/** The manual teaches `migrate run`. But it also moves the rules below the prefix, so it would roll back one that is ahead. */
+function stepCommand(
+  { kind, prefix }: Rule,
+  rules: readonly Rule[],
+  to: string,
+  evidence: string | undefined,
+): string {
   const quoted = /^[\w/.][\w/.-]*$/.test(prefix) ? prefix : `'${prefix.replaceAll("'", "'\\''")}'`;
-  const subject = prefix === '' ? `-kind ${kind}` : quoted;
-  return `grapevine migrate run ${subject} -to ${to}${evidence === undefined ? '' : ` -evidence ${evidence}`}`;
+  const isAnyAhead = rules.some(
+    (each) =>
+      each.kind === kind &&
+      !each.ofRehearsal &&
+      each.prefix.startsWith(prefix) &&
+      each.phase > phases.indexOf(to),
+  );
+  const step = isAnyAhead
+    ? `phase ${quoted} ${to}`
+    : `run ${prefix === '' ? `-kind ${kind}` : quoted} -to ${to}`;
+  return `grapevine migrate ${step}${evidence === undefined ? '' : ` -evidence ${evidence}`}`;
 }
 
 export function GateCount({ gates }: { readonly gates: readonly Gate[] }) {

@@ -7,7 +7,7 @@ import { visible } from '../parts/text.ts';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 import { failureText, useWrite } from '../write.ts';
 import { ruleName } from './format.ts';
-import { useRights } from '../rights.ts';
+import { useMayWrite, useRights } from '../rights.ts';
 import type { DialogProps } from './confirm.tsx';
 import { ContestedDialog } from './contested-dialog.tsx';
 import { AllowDeletesDialog, PanicDialog, PauseDialog, RehearseDialog } from './copying-dialogs.tsx';
@@ -20,6 +20,7 @@ import { order } from './orders.ts';
 import { Overview, type OverviewOrder } from './overview.tsx';
 import { useHistory, usePageLog } from './page-log.ts';
 import { PlanDialog } from './plan-dialog.tsx';
+import { RestartDialog } from './restart-dialog.tsx';
 import { readRuleChecks, runningEvidence } from './rule-checks.ts';
 import { IdleRule, RuleCard, ruleKey, type RuleOrder, type RuleProps } from './rule-card.tsx';
 import { phases, readStatus, type Rule, type View } from './status.ts';
@@ -46,7 +47,8 @@ export function MigrationPage() {
   );
   const history = useHistory(view, statusEveryMs);
   const { entries, log } = usePageLog(view);
-  const { write: mayOrder } = useRights();
+  const { write } = useRights();
+  const mayOrder = useMayWrite('operator');
   const [dialog, setDialog] = useState<(props: DialogProps) => ComponentChildren>();
   const open = (make: (props: DialogProps) => ComponentChildren): void => setDialog(() => make);
   const close = (): void => setDialog(undefined);
@@ -64,6 +66,7 @@ export function MigrationPage() {
   const orderOf = (rule: Rule, what: RuleOrder): void => {
     if (what.kind === 'step') openStep(rule, what.phase);
     else if (what.kind === 'verify') open((props) => <VerifyDialog {...props} rule={rule} />);
+    else if (what.kind === 'restart') open((props) => <RestartDialog {...props} rule={rule} />);
     else open((props) => <ContestedDialog {...props} rule={rule} mayOrder={mayOrder} />);
   };
   const orderCopying = (what: OverviewOrder): void => {
@@ -98,6 +101,7 @@ export function MigrationPage() {
           Panic
         </button>
       </div>
+      {write && !mayOrder && <p class="hint">Commands need a token with operator:write.</p>}
       <WriteFailure of={writer} />
       <Loaded of={{ value: view, problem: status.problem }}>
         {(now) => {
@@ -105,6 +109,7 @@ export function MigrationPage() {
           const rules = now.rules.map((rule) => ({
             rule,
             checks: checks.get(ruleKey(rule)),
+            rules: now.rules,
             history,
             mayOrder,
             onOrder: (what: RuleOrder) => orderOf(rule, what),

@@ -16,10 +16,11 @@ export function ruleKey({ kind, prefix }: { readonly kind: string; readonly pref
 /** What can be asked for with the buttons of a rule. */
 export type RuleOrder =
   | { readonly kind: 'step'; readonly phase: string }
-  | { readonly kind: 'verify' | 'contested' };
+  | { readonly kind: 'verify' | 'contested' | 'restart' };
 
 export interface RuleProps {
   readonly rule: Rule;
+  readonly rules: readonly Rule[];
   readonly checks: RuleChecks | undefined;
   readonly history: History;
   readonly mayOrder: boolean;
@@ -68,7 +69,7 @@ export function RuleCard(props: RuleProps) {
       <Figures {...props} />
       <Slowed rule={rule} />
       <LateGateways rule={rule} />
-      <NextSteps rule={rule} checks={checks} />
+      <NextSteps rule={rule} rules={props.rules} checks={checks} />
     </article>
   );
 }
@@ -111,6 +112,16 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
           onClick={() => onOrder({ kind: 'verify' })}
         >
           Verify…
+        </button>
+      )}
+      {(phases[rule.phase] === 'shadow' || phases[rule.phase] === 'local-reads') && (
+        <button
+          type="button"
+          disabled={!mayOrder}
+          aria-label={`Restart the window of ${name}`}
+          onClick={() => onOrder({ kind: 'restart' })}
+        >
+          Restart the window…
         </button>
       )}
       {back !== undefined && (

@@ -31,9 +31,10 @@ interface Props extends DialogProps {
 type State = 'looking' | 'asking' | 'making' | 'made';
 
 /** Shows the dry run of a step, asks for a reason, and then makes the step. */
-export function StepDialog({ target, phase, gateways, evidence, onClose, tell }: Props) {
+export function StepDialog({ target, phase, gateways, evidence: running, onClose, tell }: Props) {
   const [dry, real] = [useWrite(), useWrite()];
   const [report, setReport] = useState<Report>();
+  const [evidence, setEvidence] = useState(running ?? '');
   const [reason, setReason] = useState('');
   /** The gates that the box named when the operator ticked it. A gate that turns red later is not among them. */
   const [accepted, setAccepted] = useState<readonly string[]>([]);
@@ -59,7 +60,7 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
       expectStep: target.step,
       skip: dryRun ? [] : skippable,
       without,
-      evidence,
+      evidence: evidence.trim() || undefined,
     });
     (dryRun ? dry : real).send(step, (outcome) => {
       // After a failure the dry run describes a state that may be over.
@@ -111,6 +112,13 @@ export function StepDialog({ target, phase, gateways, evidence, onClose, tell }:
       )}
       {!isMade && (
         <Field id="step-reason" label="Reason, kept with the rule" value={reason} onChange={setReason} />
+      )}
+      {!isMade && phase === 'cutover' && (
+        <Field
+          label="Evidence to accept, such as 30m (empty: the whole window). Then look again."
+          value={evidence}
+          onChange={setEvidence}
+        />
       )}
       {report !== undefined && <StepReport report={report} />}
       {!isMade && skippable.length > 0 && (

@@ -8,7 +8,7 @@ import { Loaded } from '../parts/loaded.tsx';
 import { Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
 import { go } from '../place.ts';
-import { useRights } from '../rights.ts';
+import { useMayWrite } from '../rights.ts';
 
 /** `name`: `tokens`, `policies` or `roles`, and below that an id or `new`. */
 export function AccessPage({ name }: { readonly name: string }) {
@@ -30,7 +30,7 @@ export function AccessPage({ name }: { readonly name: string }) {
 }
 
 function Entries({ kind }: { readonly kind: AclKind }) {
-  const { write } = useRights();
+  const write = useMayWrite('acl');
   const [search, setSearch] = useState('');
   const entries = useLive<readonly AclEntry[] | null>(`/v1/acl/${kind}`);
   // A datacenter without ACLs responds so.

@@ -11,7 +11,7 @@ import { Loaded } from '../parts/loaded.tsx';
 import { MetaList } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
 import { go, shownDatacenter } from '../place.ts';
-import { useMay, useRights } from '../rights.ts';
+import { useMay, useMayWrite, useRights } from '../rights.ts';
 import { escapedPath, folderOf, keyPath, readable } from '../value.ts';
 import { KeyHeading } from './keys.tsx';
 import { Download } from '../keys/download.tsx';
@@ -55,7 +55,7 @@ export function KeyPage({ name }: { readonly name: string }) {
             name={name}
             actions={(earlier) => (
               <>
-                {write && (
+                {write && mayWrite && (
                   <PutBack
                     name={name}
                     earlier={earlier}
@@ -139,12 +139,12 @@ function KeyCard(props: {
 }
 
 function Lock({ session }: { readonly session: string }) {
-  const { write } = useRights();
   const [isEnding, setEnding] = useState(false);
   const [holder] =
     useAnswer<readonly Pick<HeldSession, 'Name' | 'Node'>[] | null>(
       `/v1/session/info/${encodeURIComponent(session)}`,
     ).value ?? [];
+  const mayEnd = useMayWrite('session', holder?.Node);
   return (
     <div class="notice row lock">
       <span>
@@ -157,7 +157,7 @@ function Lock({ session }: { readonly session: string }) {
         )}
         : see <Link to={{ page: 'locks', name: '' }}>locks</Link>.
       </span>
-      {write && (
+      {holder !== undefined && mayEnd && (
         <button type="button" class="danger small quiet" onClick={() => setEnding(true)}>
           End session
         </button>

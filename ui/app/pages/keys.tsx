@@ -19,6 +19,9 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
   const [isDeleting, setDeleting] = useState(false);
   const { write } = useRights();
   const mayDelete = useMay('key', 'write-prefix', prefix);
+  // A token may be allowed only some names of a folder.
+  const mayCreate = useMay('key', 'write', prefix + search);
+  const mayCreateAny = useMay('key', 'write', prefix);
   const home = useHome(prefix);
   const names = asEmpty(useLive<readonly string[]>(`${keyPath(prefix)}?keys&separator=/`));
   // All names are read once, when a search begins: following them would read a large tree again after every write.
@@ -35,9 +38,16 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
       {home && <HomeNotice name={prefix} home={home} />}
       {write && home === null && (
         <p class="row item">
-          <button type="button" class="main" aria-expanded={isCreating} onClick={() => setCreating(true)}>
-            New key
-          </button>
+          {mayCreate || mayCreateAny ? (
+            <button type="button" class="main" aria-expanded={isCreating} onClick={() => setCreating(true)}>
+              New key
+            </button>
+          ) : (
+            <span class="hint">
+              This token may not create keys here. If it may create a certain key, type that name into the
+              search.
+            </span>
+          )}
           {prefix !== '' && mayDelete && (names.value?.length ?? 0) > 0 && (
             <button type="button" class="danger quiet" onClick={() => setDeleting(true)}>
               Delete folder
@@ -45,7 +55,9 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
           )}
         </p>
       )}
-      {isCreating && <NewKey prefix={prefix} onClose={() => setCreating(false)} />}
+      {isCreating && (
+        <NewKey prefix={prefix} firstName={mayCreateAny ? '' : search} onClose={() => setCreating(false)} />
+      )}
       {isDeleting && <DeleteFolder prefix={prefix} onClose={() => setDeleting(false)} />}
       <Search
         label="Search here"
@@ -66,12 +78,16 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
               {
                 title: 'Name',
                 cell: (name) => (
-                  <Link to={{ page: 'keys', name }}>{visible(shown(name) || '(the key itself)')}</Link>
+                  <Link to={{ page: 'keys', name, isValue: name === prefix }}>
+                    {visible(shown(name) || '(the key itself)')}
+                  </Link>
                 ),
               },
               {
                 title: 'Kind',
-                cell: (name) => <span class="hint">{name.endsWith('/') ? 'folder' : 'key'}</span>,
+                cell: (name) => (
+                  <span class="hint">{name.endsWith('/') && name !== prefix ? 'folder' : 'key'}</span>
+                ),
               },
             ]}
           />

@@ -7,7 +7,7 @@ import { List, Search } from '../parts/list.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { useParameter } from '../place.ts';
-import { useRights } from '../rights.ts';
+import { usePermissions, useRights } from '../rights.ts';
 
 export function LocksPage() {
   const { sessions, hasPassthrough, locked, readAllKeys } = useSessions();
@@ -61,10 +61,16 @@ function Sessions(props: {
   const { write } = useRights();
   const matches = ({ Keys, Name, Session, Node }: HeldSession): boolean =>
     [...Keys, Name, Session, Node].some((text) => text.toLowerCase().includes(search.toLowerCase()));
+  const rows = all.filter(matches).toSorted((a, b) => b.Keys.length - a.Keys.length);
+  const mayEnd = usePermissions(
+    'session',
+    'write',
+    rows.map(({ Node }) => Node),
+  );
   return (
     <List
       label="Sessions"
-      rows={all.filter(matches).toSorted((a, b) => b.Keys.length - a.Keys.length)}
+      rows={rows}
       keyOf={({ Session }) => Session}
       empty={all.length === 0 ? 'No sessions, so no locks' : 'No session matches'}
       columns={[
@@ -88,11 +94,11 @@ function Sessions(props: {
         },
         {
           title: 'Action',
-          cell: ({ Session, Name }) => (
+          cell: ({ Session, Name, Node }) => (
             <button
               type="button"
               class="danger small"
-              disabled={!write}
+              disabled={!write || mayEnd.get(Node) === false}
               aria-label={`End session ${visible(Name) || Session}`}
               onClick={() => onEnd(Session)}
             >
@@ -110,7 +116,7 @@ function HeldKeys({ session }: { readonly session: HeldSession }) {
     return <span class="hint">{isIncomplete(session) ? 'not known' : 'nothing'}</span>;
   return session.Keys.map((key) => (
     <div key={key}>
-      <Link to={{ page: 'keys', name: key }}>{visible(key)}</Link>
+      <Link to={{ page: 'keys', name: key, isValue: true }}>{visible(key)}</Link>
     </div>
   ));
 }

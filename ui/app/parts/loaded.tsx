@@ -1,5 +1,5 @@
 import type { ComponentChildren } from 'preact';
-import type { Live, Problem } from '../live.ts';
+import { isUnknownToken, type Live, type Problem } from '../live.ts';
 import { Prose } from './prose.tsx';
 import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
 
@@ -25,7 +25,7 @@ export function Trouble({ problem }: { readonly problem: Problem }) {
     <p class="notice bad" role="alert">
       <Prose text={problem.text} />
       {problem.status === 403 &&
-        (problem.text.includes('ACL not found')
+        (isUnknownToken(problem)
           ? ': this token is unknown or has expired. Enter another with the button “Token”.'
           : ' Enter a token that has this permission with the button “Token”.')}
     </p>

@@ -8,6 +8,11 @@ export function visible(text: string): string {
   return text.replaceAll(hidden, (char) => `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`);
 }
 
+/** As `visible`, but line breaks and tabs stay. */
+export function visibleLines(text: string): string {
+  return text.replaceAll('\r\n', '\n').replaceAll(/[^\n\t]+/g, visible);
+}
+
 export function zoneName({ Prefix, ExternalNodes }: Zone, all: readonly Zone[]): string {
   if (ExternalNodes) return 'External nodes';
   if (Prefix !== '') return visible(Prefix);
