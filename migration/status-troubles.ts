@@ -196,10 +196,14 @@ function ruleProblems(status: StatusBody, { kind, prefix, phase }: StoredRule): 
     ...of('no-rollback', ({ reverse }) => [
       phase === 'cutover' && reverse?.lost && 'cannot be rolled back at the moment',
     ]),
-    ...of('reverse-replication', ({ reverse }) => [
-      ...leftOutLines(reverse?.leftOut),
-      reverse?.problem && `is not fully replicated to Consul: ${reverse.problem}`,
-    ]),
+    ...of('reverse-replication', ({ reverse }) =>
+      phase === 'passthrough'
+        ? []
+        : [
+            ...leftOutLines(reverse?.leftOut),
+            reverse?.problem && `is not fully replicated to Consul: ${reverse.problem}`,
+          ],
+    ),
     ...of('lag', ({ tail, reverse }) => {
       const side = phase === 'cutover' ? reverse : phase !== 'final' && tail?.backfilled ? tail : undefined;
       const way = phase === 'cutover' ? 'to' : 'from';

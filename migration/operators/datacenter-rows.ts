@@ -13,7 +13,9 @@ import { isFinishedStatus } from './run-steps.ts';
 /** The longest time for which another datacenter delays the status. Guess. */
 const answerMsMax = 3000;
 
-const side = z.object({ lagMs: z.number().nullable() }).nullish();
+/** An unknown lag is infinite in this datacenter's status, and null in the JSON of another. */
+const unknownLag = z.literal(Infinity).transform(() => null);
+const side = z.object({ lagMs: z.number().nullable().or(unknownLag) }).nullish();
 
 /** What a row needs of a status. Another datacenter may run another release. */
 const statusForm = z.object({

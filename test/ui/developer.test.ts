@@ -261,6 +261,36 @@ describeBrowser('a developer with a narrow token and only a keyboard', describe,
     expect(await page.getByRole('form').getByRole('button').count()).toBe(0);
   });
 
+  test('sees an open list follow a change of the policy', async () => {
+    const SecretID = '99999999-aaaa-4bbb-8ccc-888888888888';
+    const { ID } = JSON.parse(
+      await put('acl/policy', { Name: 'growing', Rules: 'key_prefix "common/" { policy = "read" }' }),
+    ) as { ID: string };
+    await put('acl/token', { SecretID, Policies: [{ ID }] });
+    await put('kv/granted/a');
+    await page.route(/wait=60s/, (route) =>
+      route.continue({ url: route.request().url().replace('60s', '1s') }),
+    );
+    await page.goto(`${gateway.url}/ui/keys`);
+    await logIn(SecretID);
+    await page.getByRole('link', { name: 'common/', exact: true }).waitFor();
+    await put(`acl/policy/${ID}`, { Name: 'growing', Rules: 'key_prefix "granted/" { policy = "read" }' });
+    await page.getByRole('link', { name: 'granted/', exact: true }).waitFor();
+    expect(await page.getByRole('table', { name: 'Keys' }).getByRole('link').allTextContents()).toEqual([
+      'granted/',
+    ]);
+  });
+
+  test('sees a tick only for a token that the gateway knows', async () => {
+    await page.goto(`${gateway.url}/ui/keys`);
+    await logIn('00000001-aaaa-4bbb-8ccc-888888888888');
+    await button('Token ✕ unknown').click();
+    await page.getByLabel('Secret ID').fill(developer);
+    await button('Use it').click();
+    await button('Token ✓').waitFor();
+    expect(await button('Token ✕ unknown').count()).toBe(0);
+  });
+
   test('deletes a folder after a question that counts its keys and names its locks', async () => {
     for (const key of ['old/a', 'old/deep/b', 'older']) await put(`kv/shop/${key}`, 'x');
     await lock({ Name: 'worker' }, 'shop/old/deep/leader');

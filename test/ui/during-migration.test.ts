@@ -124,6 +124,17 @@ describeBrowser('the UI while a Consul with ACLs is migrated', describeRealConsu
     expect(await page.locator('main button:enabled').count()).toBe(0);
   });
 
+  test('the migration page names a client whose requests are refused', async () => {
+    const { SecretID } = await ask('PUT', 'acl/token', { Description: 'locked out' });
+    await open('migration');
+    const headline = page.locator('.headline');
+    await until(async () => {
+      await fetch(`${url}/v1/kv/jobs/leader`, { headers: { 'x-consul-token': String(SecretID) } });
+      return /Most requests of .* are refused with 403/.test(await headline.innerText());
+    });
+    expect(await headline.innerText()).not.toContain('Nothing is wrong');
+  });
+
   describe.each([
     { stage: 'in shadow', commands: [['run', '-to=shadow', ...short]], owner: 'Consul' },
     {

@@ -309,14 +309,31 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     [{ persistent: 0, transient: 0, open: 54 }, '54 mismatches are being checked again'],
     [{ persistent: 0, transient: 54, open: 0 }, '54 reads differed for a short time'],
   ])('does not say that nothing is wrong beside the mismatches %j', async (found, text) => {
+    await stepThrough(`mismatches-${found.persistent}-${found.open}/`, 'mirror');
     await page.route('**/migration/gates', async (route) => {
-      const { rules } = (await (await route.fetch()).json()) as { rules: readonly object[] };
-      const [first, ...others] = rules;
+      const { rules } = (await (await route.fetch()).json()) as { rules: readonly { prefix: string }[] };
+      const first = rules.find(({ prefix }) => prefix.startsWith('mismatches-'));
+      const others = rules.filter((rule) => rule !== first);
       await route.fulfill({ json: { rules: [{ ...first, reads: { compared: 100, ...found } }, ...others] } });
     });
     await page.reload();
     await page.getByText(text).waitFor();
     expect(await page.locator('.headline').textContent()).not.toContain('Nothing is wrong');
+    await page.unrouteAll({ behavior: 'ignoreErrors' });
+  });
+
+  test('shows no notice of lasting differences for a rule in passthrough', async () => {
+    await page.route('**/migration/gates', async (route) => {
+      const { rules } = (await (await route.fetch()).json()) as { rules: readonly object[] };
+      const reads = { compared: 100, persistent: 54, transient: 3 };
+      await route.fulfill({ json: { rules: rules.map((rule) => ({ ...rule, reads })) } });
+    });
+    await page.reload();
+    await page
+      .getByText(/reads? differed for a short time|54 reads got another result/)
+      .first()
+      .waitFor();
+    expect(await page.getByText(/Lasting differences in (all keys|the catalog)/).count()).toBe(0);
     await page.unrouteAll({ behavior: 'ignoreErrors' });
   });
 

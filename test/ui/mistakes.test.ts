@@ -320,6 +320,37 @@ describeBrowser('the pages guard against slips of the hand', describe, () => {
     await api.untilKey('slash/', 'found');
   });
 
+  test.each([
+    ['token', 'access/tokens'],
+    ['policy', 'access/policies'],
+    ['role', 'access/roles'],
+    ['node', 'nodes'],
+  ])('a link to a missing %s says so', async (kind, path) => {
+    await open(`${path}/${randomUUID()}`);
+    await page.getByText(`There is no such ${kind}`).waitFor();
+    expect(await page.getByRole('alert').count()).toBe(0);
+  });
+
+  test('a long tag leaves room for the other columns, and CRLF in an output is a line break', async () => {
+    const Tags = [`traefik.http.routers.web.rule=${'Host(`shop.example.com`)||'.repeat(12)}`];
+    const Check = {
+      Name: 'http',
+      ServiceID: 'storefront',
+      Status: 'critical',
+      Output: 'HTTP/1.1 500\r\nServer: x',
+    };
+    await api.json('/v1/catalog/register', {
+      Node: 'tagged',
+      Address: '127.0.0.9',
+      Service: { Service: 'storefront', Tags },
+      Check,
+    });
+    await open('services/storefront');
+    expect(await page.locator('pre').textContent()).toBe('HTTP/1.1 500\nServer: x');
+    const name = await link('tagged').boundingBox();
+    expect(name?.width).toBeGreaterThan(name?.height ?? Infinity);
+  });
+
   test('the search finds a key in any folder below', async () => {
     await api.putKey('app/eu/db/Password', 'v');
     await open('keys');

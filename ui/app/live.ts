@@ -111,7 +111,8 @@ async function follow<T>(
       continue;
     }
     failures = 0;
-    if (answer.index === '' || answer.index !== index) tell({ value: answer.body as T, problem: undefined });
+    // The same index can come with another result, when the token's permissions have changed.
+    tell({ value: answer.body as T, problem: undefined });
     index = answer.index;
     await pause(Math.max(pauseMs ?? (index === '' ? unwaitedMs : 0), answer.length / charactersPerMs), stop);
   }

@@ -73,3 +73,14 @@ test.each([
 ])('`finish` turns Consul off although a datacenter %s', async (_, news, status) => {
   expect(await adviceAfter(news, status)).toContain('sudo grapevine swap -finish');
 });
+
+test('a lag that is not known yet, as around a cutover, does not fail the status', async () => {
+  const { view, clock, datacenter } = new LiveGateway();
+  const gateway = { view, clock, datacenter, wan: { datacenters: () => ['dc2'] } };
+  const rules = [{ tail: { lagMs: Infinity }, reverse: { lagMs: Infinity } }];
+  const own = { ...finished(), gateways: [{ name: 's1', status: { rules } }] } as unknown as StatusBody;
+  const status = await withDatacenters({ gateway } as unknown as PartContext, Promise.resolve(own), () =>
+    Promise.reject(new Error('unreachable')),
+  );
+  expect(status.datacenters?.[0]?.state).toMatchObject({ lagMs: null });
+});

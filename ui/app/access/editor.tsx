@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { useAnswer } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
@@ -11,7 +11,7 @@ import { useWrite } from '../write.ts';
 import { DeleteEntry } from './delete-entry.tsx';
 import { edited, idOf, isBuiltIn, singular, type AclEntry, type AclKind } from './entries.ts';
 import { Fields } from './fields.tsx';
-import { creation, entryPath, newAccessorId, update } from './writes.ts';
+import { creation, entryPath, isMissing, newAccessorId, update } from './writes.ts';
 
 /** One token, policy or role. Without an id a new one is made. */
 export function Editor({ kind, id }: { readonly kind: AclKind; readonly id: string | undefined }) {
@@ -34,6 +34,13 @@ function Stored({
   readonly onReload: () => void;
 }) {
   const stored = useAnswer<AclEntry>(entryPath(kind, id));
+  const [isGone, setGone] = useState<boolean>();
+  useEffect(() => {
+    setGone(undefined);
+    if (stored.problem !== undefined) void isMissing(stored.problem).then(setGone);
+  }, [stored.problem]);
+  if (stored.problem !== undefined && isGone !== false)
+    return isGone ? <p class="card">There is no such {singular[kind]}.</p> : null;
   return (
     <Loaded of={stored}>
       {(entry) => <Form kind={kind} entry={entry} isNew={false} onReload={onReload} />}

@@ -41,7 +41,8 @@ export function noticesOf(
     );
     add(problemKinds[kind][0], text, asks && { asks });
   }
-  for (const rule of rules) {
+  // In passthrough nothing is compared, and what was found before no longer concerns any client.
+  for (const rule of rules.filter(({ phase }) => phase > 0)) {
     const ofRule = checks.get(`${rule.kind} ${rule.prefix}`);
     const found = ofRule?.ways.flatMap(({ gates }) => gates) ?? [];
     // The gate has more to say, but only some steps have it.

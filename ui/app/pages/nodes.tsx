@@ -68,39 +68,43 @@ export function NodePage({ name }: { readonly name: string }) {
       <h2>
         <Link to={{ page: 'nodes', name: '' }}>Nodes</Link> / {visible(name)}
       </h2>
-      <Loaded of={node}>
-        {({ Address, Meta, Services, Checks }) => (
-          <>
-            <article class="card item">
-              <p>
-                <code>{visible(Address)}</code> <CheckCounts checks={Checks} />
-              </p>
-              <MetaList of={Meta} />
-              <CheckList checks={Checks} history={history} />
-              <CheckHistoryNote of={history} />
-            </article>
-            <h3>Services</h3>
-            <List
-              label="Services"
-              rows={Services}
-              keyOf={({ ID }) => ID}
-              empty="No services"
-              columns={[
-                { title: 'ID', cell: ({ ID }) => visible(ID) },
-                {
-                  title: 'Service',
-                  cell: ({ Service }) => (
-                    <Link to={{ page: 'services', name: Service }}>{visible(Service)}</Link>
-                  ),
-                },
-                { title: 'Port', cell: ({ Port }) => Port ?? '' },
-                { title: 'Tags', cell: ({ Tags: tags }) => <Tags of={tags} /> },
-              ]}
-            />
-            {shownDatacenter() === '' && <NodeSessions node={name} />}
-          </>
-        )}
-      </Loaded>
+      {node.problem?.status === 404 ? (
+        <p class="card">There is no such node, or this token may not read it.</p>
+      ) : (
+        <Loaded of={node}>
+          {({ Address, Meta, Services, Checks }) => (
+            <>
+              <article class="card item">
+                <p>
+                  <code>{visible(Address)}</code> <CheckCounts checks={Checks} />
+                </p>
+                <MetaList of={Meta} />
+                <CheckList checks={Checks} history={history} />
+                <CheckHistoryNote of={history} />
+              </article>
+              <h3>Services</h3>
+              <List
+                label="Services"
+                rows={Services}
+                keyOf={({ ID }) => ID}
+                empty="No services"
+                columns={[
+                  { title: 'ID', cell: ({ ID }) => visible(ID) },
+                  {
+                    title: 'Service',
+                    cell: ({ Service }) => (
+                      <Link to={{ page: 'services', name: Service }}>{visible(Service)}</Link>
+                    ),
+                  },
+                  { title: 'Port', cell: ({ Port }) => Port ?? '' },
+                  { title: 'Tags', cell: ({ Tags: tags }) => <Tags of={tags} /> },
+                ]}
+              />
+              {shownDatacenter() === '' && <NodeSessions node={name} />}
+            </>
+          )}
+        </Loaded>
+      )}
     </>
   );
 }

@@ -1,7 +1,7 @@
 import type { Check, ServiceSummary } from '../consul.ts';
 import { useParameter } from '../place.ts';
 import { Chip, type Tone } from './chip.tsx';
-import { visible } from './text.ts';
+import { visible, visibleLines } from './text.ts';
 import { type CheckHistory, deservesALook, historyOf } from './check-history.tsx';
 import { Since, Time } from './time.tsx';
 import type { ShownCheck } from '../../../compat/incident/bodies.ts';
@@ -117,7 +117,7 @@ export function CheckList({
               <span class="hint">{subjectOf(check)}</span>
             </summary>
             {check.Notes !== '' && <p class="hint">{visible(check.Notes)}</p>}
-            <pre>{check.Output === '' ? 'no output' : check.Output.split('\n').map(visible).join('\n')}</pre>
+            <pre>{check.Output === '' ? 'no output' : visibleLines(check.Output)}</pre>
             <StatusChanges of={historyOf(history, check)} />
           </details>
         </li>

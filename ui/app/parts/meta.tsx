@@ -3,7 +3,7 @@ import { visible } from './text.ts';
 export function Tags({ of }: { readonly of: readonly string[] | null }) {
   if (of === null || of.length === 0) return null;
   return (
-    <span class="chips">
+    <span class="chips tags">
       {of.map((tag) => (
         <span key={tag} class="chip">
           {visible(tag)}

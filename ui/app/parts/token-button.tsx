@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import { isUnknownToken, useAnswer } from '../live.ts';
 import { token } from '../token.ts';
 import { Dialog } from './dialog.tsx';
 import { Remember } from './token-prompt.tsx';
@@ -8,11 +9,17 @@ import { mayDropUnsaved } from '../unsaved.ts';
 export function TokenButton() {
   const secret = token.use();
   const [isOpen, setOpen] = useState(false);
+  const self = useAnswer<{ readonly SecretID: string }>(secret === '' ? undefined : '/v1/acl/token/self');
+  const label = isUnknownToken(self.problem)
+    ? 'Token ✕ unknown'
+    : self.value?.SecretID === secret
+      ? 'Token ✓'
+      : 'Token';
   return (
     <>
       <span class="account">
         <button type="button" class="small" onClick={() => setOpen(true)}>
-          {secret === '' ? 'Token' : 'Token ✓'}
+          {label}
         </button>
         {secret !== '' && (
           <button type="button" class="small" onClick={() => mayDropUnsaved() && token.logOut()}>
