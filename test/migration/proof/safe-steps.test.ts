@@ -344,7 +344,11 @@ describeRealConsul('a command that says yes harms no client', () => {
     expect([rollback.status, rollback.text]).toEqual([409, expect.stringContaining('importing the ACLs')]);
     await follower.kill();
     await follower.restart();
-    await fleet.untilTolerant();
+    // Autopilot shows no tolerance, because Consul has a single server.
+    for (const each of fleet.gateways) {
+      await each.untilAnswer('/v1/grapevine/groups', ({ text }) => text.includes('"FailureTolerance":1'));
+      await each.untilAnswer('/v1/kv/none?consistent', ({ status }) => status === 404);
+    }
     // Nobody ends this pause, so the gateways do.
     const created = follower.json<{ AccessorID: string }>('/v1/acl/token', {});
     await sleep(500);
