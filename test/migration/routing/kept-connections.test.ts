@@ -1,3 +1,4 @@
+import type { Socket } from 'node:net';
 import type { IncomingMessage } from 'node:http';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { afterEach, expect, test } from '@jest/globals';
@@ -50,15 +51,16 @@ test.each(phases.slice(0, phases.indexOf('cutover')))(
   'in %s all kinds of requests keep their connections to Consul',
   async (phase) => {
     const { source, connect } = await open(phase);
-    const sockets = new Set<unknown>();
+    const sockets = new Set<Socket>();
     source.bend = (_seen, _res, socket) => void sockets.add(socket);
     for (const [method, path, body] of requests) {
       const client = connect();
       for (let n = 0; n < 10; n++) await client.ask(method, path, body);
     }
     expect(source.seen.length).toBeGreaterThanOrEqual(50);
-    // A registration is read back by requests in parallel.
-    expect(sockets.size).toBeLessThanOrEqual(4);
+    // Registrations are read back in the background, so the number of connections depends on how many of those overlap.
+    expect([...sockets].filter(({ destroyed }) => destroyed)).toHaveLength(0);
+    expect(sockets.size).toBeLessThan(source.seen.length / 4);
   },
 );
 
