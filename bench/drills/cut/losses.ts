@@ -27,8 +27,8 @@ const brokenConnection = /ECONNREFUSED|ECONNRESET|EPIPE|socket hang up|socket di
 export const inRestarts: Losses = { requests: outsideRestarts };
 
 /**
- * Also allows what Consul's own agents lose when one of its servers restarts: a request that this server had under way, and a write
- * while it hands over its leadership. The only server needs an election as well, and so does any Consul before 1.15.
+ * Also allows what Consul's own agents lose when one of its servers restarts: a request that this server had under way, and a write or
+ * a consistent read while it hands over its leadership. The only server needs an election as well, and so does any Consul before 1.15.
  */
 export const inRestartsOfConsul: Losses = {
   elections: ({ servers }) => electionsIn(servers),
@@ -36,7 +36,10 @@ export const inRestartsOfConsul: Losses = {
     const hasElection = site.servers.length === 1 || !consulIsAtLeast('1.15');
     const [end, text] = hasElection
       ? ['New leader elected', /./]
-      : ['Consul agent running', /\b50[03] .*(EOF|broken pipe|connection reset by peer)$|^DNS.*ESERVFAIL/];
+      : [
+          'Consul agent running',
+          /\b50[03] .*(EOF|broken pipe|connection reset by peer|node is not the leader)$|^DNS.*ESERVFAIL/,
+        ];
     const restarts = (
       await Promise.all(site.servers.map((each) => spansIn(each, 'Starting grapevine-swap.service', end)))
     ).flat();
