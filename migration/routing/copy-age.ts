@@ -176,7 +176,8 @@ export class CopyAge implements CopyOfConsul {
     const late = new AbortController();
     const asked = consul.forClient.ask({ method: 'GET', path: '/v1/status/leader', signal: late.signal });
     const answer = await inTime(gateway.clock, waitMsMax, asked);
-    late.abort();
+    // An abort closes the connection, also after the response.
+    if (answer === undefined) late.abort();
     return answer?.kind === 'answer';
   }
 

@@ -58,9 +58,9 @@ test.each(phases.slice(0, phases.indexOf('cutover')))(
       for (let n = 0; n < 10; n++) await client.ask(method, path, body);
     }
     expect(source.seen.length).toBeGreaterThanOrEqual(50);
-    // Registrations are read back in the background, so the number of connections depends on how many of those overlap.
-    expect([...sockets].filter(({ destroyed }) => destroyed)).toHaveLength(0);
-    expect(sockets.size).toBeLessThan(source.seen.length / 4);
+    expect([...sockets].filter(({ destroyed }) => destroyed).length).toBe(0);
+    // A registration is read back by requests in parallel, and a probe of Consul may come at the same time.
+    expect(sockets.size).toBeLessThanOrEqual(5);
   },
 );
 
