@@ -77,7 +77,7 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
   test('count tests and drills, name what was skipped, and write the seconds', () => {
     expect(run(passing, '.ci/release', 'simulations')).toEqual([
       0,
-      expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n13 passed, 0 failed\n$/),
+      expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n14 passed, 0 failed\n$/),
     ]);
     const [, seconds] = readFileSync(join(cwd, 'tmp/seconds.tsv'), 'utf8').split('\t');
     expect(JSON.parse(readFileSync(join(cwd, 'tmp/stages.json'), 'utf8'))).toEqual({
@@ -88,7 +88,7 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
   test('fail a stage that cannot install its programs, and go on with the next', () => {
     expect(run(passing, '.ci/release', 'days', 'simulations')).toEqual([
       1,
-      expect.stringMatching(/FAIL installation-for-days.*\n13 passed, 1 failed\n$/),
+      expect.stringMatching(/FAIL installation-for-days.*\n14 passed, 1 failed\n$/),
     ]);
   });
 
