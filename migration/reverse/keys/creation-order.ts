@@ -1,14 +1,14 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
 
-/** For how long new keys may wait for each other before they share transactions, usually and in a write pause. */
-const [behindMsMax, pausedBehindMsMax] = [10_000, 1000];
+/** New keys share transactions once reverse replication has been behind for so long: with a long queue, and with any. */
+const [longQueue, longBehindMsMax, behindMsMax] = [500, 10_000, 60_000];
 
 /**
  * Keeps the order of keys by CreateIndex, on which queues rely. Consul gives all keys of a transaction one index, so each command
  * that has created keys needs a transaction of its own, after those of earlier commands.
  *
- * That costs a round trip each. If clients create keys faster for ten seconds, the order is given up until the queue is empty,
+ * That costs a round trip each. If clients keep creating keys faster, the order is given up until the queue is empty,
  * because a lag that keeps growing would prevent a rollback.
  */
 export class CreationOrder {
@@ -30,6 +30,10 @@ export class CreationOrder {
     return row?.born === row?.stamp ? row?.born : undefined;
   }
 
+  bornOf(key: string): number | undefined {
+    return this.#row(key)?.born;
+  }
+
   /** To be called with each key that is created before a sweep has ended. */
   noteEarly(key: string): void {
     if (this.#early.size < this.#keysMax) this.#early.add(key);
@@ -40,7 +44,7 @@ export class CreationOrder {
     const isMissing = new Set(missing);
     const rows = [...new Set([...missing, ...this.#early])]
       .flatMap((key) => {
-        const born = this.#row(key)?.born;
+        const born = this.bornOf(key);
         return born === undefined ? [] : [{ key, born }];
       })
       .toSorted((a, b) => a.born - b.born);
@@ -49,8 +53,8 @@ export class CreationOrder {
     return first < 0 ? [] : rows.slice(first);
   }
 
-  isAffordable(isPaused: boolean): boolean {
-    return this.#behindMs < (isPaused ? pausedBehindMsMax : behindMsMax);
+  isAffordable(queued: number): boolean {
+    return this.#behindMs < (queued < longQueue ? behindMsMax : longBehindMsMax);
   }
 
   noteBatch(tookMs: number, hasLeftKeys: boolean): void {

@@ -213,19 +213,19 @@ export function openKeyReverseReplication(
     return Promise.resolve(one);
   };
 
-  const hurried = (prefix: string, isPaused: boolean): RuleReverseReplication | undefined => {
+  const hurried = (prefix: string): RuleReverseReplication | undefined => {
     const one = running.get(prefix);
-    one?.hurry(isPaused);
+    one?.hurry();
     return one;
   };
 
   const drained = (prefix: string, waitMs: number): Promise<boolean> =>
-    until(gateway.clock, () => hurried(prefix, true)?.drained === true, waitMs);
+    until(gateway.clock, () => hurried(prefix)?.drained === true, waitMs);
 
   const caughtUp = (prefix: string, waitMs: number): Promise<boolean> => {
     let sweptMs: number | undefined;
     const isCaughtUp = (): boolean => {
-      const one = hurried(prefix, false);
+      const one = hurried(prefix);
       // Until a sweep has ended, it still queues keys that were written long ago.
       sweptMs = one === undefined || one.lagMs === Infinity ? undefined : (sweptMs ?? gateway.clock.monoMs());
       return sweptMs !== undefined && one?.hasCopiedUpTo(sweptMs) === true;

@@ -125,7 +125,6 @@ export class RuleReverseReplication {
   /** Until when changed keys wait for others to share their batch. */
   #gatherUntilMs = -Infinity;
   #hurryUntilMs = -Infinity;
-  #pausedUntilMs = -Infinity;
   #forStep: Consul | undefined;
 
   constructor(options: RuleReverseOptions) {
@@ -176,10 +175,9 @@ export class RuleReverseReplication {
   }
 
   /** For the next moment no key waits for others, because a step waits for the queue. */
-  hurry(isPaused: boolean): void {
+  hurry(): void {
     const wasGathering = this.#gatherMs > 0;
     this.#hurryUntilMs = this.#options.gateway.clock.monoMs() + gatherMs;
-    if (isPaused) this.#pausedUntilMs = this.#hurryUntilMs;
     if (wasGathering) this.#wake();
   }
 
@@ -526,7 +524,7 @@ export class RuleReverseReplication {
   async #copySome(termCheck: IndexCheck): Promise<void> {
     const { view, clock } = this.#options.gateway;
     const startMs = clock.monoMs();
-    const isOrdered = this.#order.isAffordable(startMs < this.#pausedUntilMs);
+    const isOrdered = this.#order.isAffordable(this.#queue.queued);
     const taken = this.#queue.take(
       { keys: keysPerBatch, bytes: txnValueBytesMax, creations: isOrdered ? creationsPerBatch : Infinity },
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
@@ -536,7 +534,9 @@ export class RuleReverseReplication {
     this.#gatherUntilMs = hasLeftKeys ? -Infinity : startMs + gatherMs;
     try {
       const writes = (await this.#writesOf(taken)).map((write) => {
-        const born = taken.born.get(write.key);
+        // A key that Consul lacks may have been queued for another reason, such as a transaction in doubt.
+        const born =
+          taken.born.get(write.key) ?? (write.index === 0 ? this.#order.bornOf(write.key) : undefined);
         const kept = this.locks.keeping(write);
         // A deletion at Consul would release the keeper's lock, unless the same transaction takes it again.
         const mayDelete = write.index === 0 || kept.ops !== undefined || !this.locks.keeps(write.key);

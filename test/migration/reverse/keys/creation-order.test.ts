@@ -3,13 +3,13 @@ import { CreationOrder } from '../../../../migration/reverse/keys/creation-order
 import { transactionsOf } from '../../../../migration/reverse/keys/source-writes.ts';
 import { LiveGateway } from '../../../support/live-gateway.ts';
 
-test('the order is given up after ten seconds of backlog, or one in a write pause, and returns with an empty queue', () => {
+test('the order is given up after a minute of backlog, or after ten seconds with 500 keys, and returns with an empty queue', () => {
   const order = new CreationOrder(new LiveGateway().view, 100);
   const after = (tookMs: number, hasLeftKeys: boolean): boolean[] => {
     order.noteBatch(tookMs, hasLeftKeys);
-    return [order.isAffordable(false), order.isAffordable(true)];
+    return [order.isAffordable(499), order.isAffordable(500)];
   };
-  expect([after(900, true), after(9000, true), after(100, true), after(100, false)]).toEqual([
+  expect([after(9900, true), after(100, true), after(50_000, true), after(100, false)]).toEqual([
     [true, true],
     [true, false],
     [false, false],
