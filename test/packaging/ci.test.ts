@@ -79,7 +79,7 @@ describeNeeding(['Linux'], 'the scripts of CI, in a project with one test file,'
       0,
       expect.stringMatching(/SKIPPED test\/a.test.js \(1\): needs a program\n14 passed, 0 failed\n$/),
     ]);
-    const [, seconds] = readFileSync(join(cwd, 'tmp/seconds.tsv'), 'utf8').split('\t');
+    const [, seconds] = /^simulations\t(\d+)/m.exec(readFileSync(join(cwd, 'tmp/seconds.tsv'), 'utf8')) ?? [];
     expect(JSON.parse(readFileSync(join(cwd, 'tmp/stages.json'), 'utf8'))).toEqual({
       simulations: { 'test/a.test.js': Number(seconds) },
     });
