@@ -67,7 +67,9 @@ describeRealConsul('a rolling upgrade from the last release', () => {
         for (const gateway of fleet.gateways)
           await fleet.until(`${gateway.name} is well`, async () => {
             const { code, stdout } = await gateway.cli('status');
-            return code === 0 && stdout.includes(' 1 failure');
+            // The last failure is shown, and the problems are at the end of the output.
+            if (code !== 0) throw new Error(stdout.trim().split('\n\n').at(-1));
+            return stdout.includes(' 1 failure');
           });
       };
       await untilWell();

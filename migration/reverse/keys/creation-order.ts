@@ -1,15 +1,31 @@
 import { Kind } from '../../../src/state/kinds.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
+import type { BatchBounds } from './key-queue.ts';
 
-/** New keys share transactions once reverse replication has been behind for so long: with a long queue, and with any. */
-const [longQueue, longBehindMsMax, behindMsMax] = [500, 10_000, 60_000];
+/** New keys take a transaction each, and locks wait for the end of a batch. */
+const creationsPerBatch = 16;
+/** After this long a backlog, the new keys of different folders share transactions. */
+const behindMsMax = 10_000;
+/** A folder is flooded if so many of its new keys wait: at first, and after a long backlog. */
+const [floodKeys, lateFloodKeys, lateMs] = [500, 60, 60_000];
+/** How many waiting keys are counted for one batch. */
+const countedKeysMax = 5000;
+
+const folderOf = (key: string): string => key.slice(0, key.lastIndexOf('/') + 1);
+
+/** The new keys of one batch. */
+export interface Creations {
+  readonly choose: BatchBounds['choose'];
+  /** `choose` takes only keys that may have one index at Consul. */
+  readonly shareTransaction: boolean;
+}
 
 /**
  * Keeps the order of keys by CreateIndex, on which queues rely. Consul gives all keys of a transaction one index, so each command
  * that has created keys needs a transaction of its own, after those of earlier commands.
  *
- * That costs a round trip each. If clients keep creating keys faster, the order is given up until the queue is empty,
- * because a lag that keeps growing would prevent a rollback.
+ * That costs a round trip each, and a lag that keeps growing would prevent a rollback. So during a backlog, a transaction takes the
+ * next new key of every folder. Only a folder that alone grows faster than that loses its order, until the queue is empty.
  */
 export class CreationOrder {
   readonly #view: RowView;
@@ -18,8 +34,11 @@ export class CreationOrder {
   readonly #early = new Set<string>();
   /** The time spent on batches since one last took the whole queue. */
   #behindMs = 0;
+  readonly #flooded = new Set<string>();
+  readonly #onFlooded: (folder: string) => void;
 
-  constructor(view: RowView, keysMax: number) {
+  constructor(view: RowView, keysMax: number, onFlooded: (folder: string) => void) {
+    this.#onFlooded = onFlooded;
     this.#view = view;
     this.#keysMax = keysMax;
   }
@@ -53,12 +72,45 @@ export class CreationOrder {
     return first < 0 ? [] : rows.slice(first);
   }
 
-  isAffordable(queued: number): boolean {
-    return this.#behindMs < (queued < longQueue ? behindMsMax : longBehindMsMax);
+  nextBatch(waiting: Iterable<string>): Creations {
+    if (this.#behindMs < behindMsMax) {
+      const commands = new Set<number>();
+      return {
+        shareTransaction: false,
+        choose: (_, born) => (commands.add(born).size > creationsPerBatch ? 'stop' : 'take'),
+      };
+    }
+    this.#findFloods(waiting);
+    const firstBorn = new Map<string, number>();
+    return {
+      shareTransaction: true,
+      choose: (key, born) => {
+        const folder = folderOf(key);
+        if (!firstBorn.has(folder)) firstBorn.set(folder, born);
+        return firstBorn.get(folder) === born || this.#flooded.has(folder) ? 'take' : 'skip';
+      },
+    };
   }
 
   noteBatch(tookMs: number, hasLeftKeys: boolean): void {
     this.#behindMs = hasLeftKeys ? this.#behindMs + tookMs : 0;
+    if (!hasLeftKeys) this.#flooded.clear();
+  }
+
+  #findFloods(waiting: Iterable<string>): void {
+    const flood = this.#behindMs < lateMs ? floodKeys : lateFloodKeys;
+    const counts = new Map<string, number>();
+    let counted = 0;
+    for (const key of waiting) {
+      const folder = folderOf(key);
+      const count = (counts.get(folder) ?? 0) + 1;
+      counts.set(folder, count);
+      if (count === flood && !this.#flooded.has(folder)) {
+        this.#flooded.add(folder);
+        this.#onFlooded(folder);
+      }
+      if (++counted === countedKeysMax) return;
+    }
   }
 
   #row(key: string): Row | undefined {

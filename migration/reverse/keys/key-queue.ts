@@ -18,8 +18,8 @@ export interface BatchBounds {
   readonly keys: number;
   /** Size of the values. */
   readonly bytes: number;
-  /** How many different CreateIndexes the new keys may have. */
-  readonly creations: number;
+  /** Whether a new key joins the batch, waits for a later one, or ends the batch. It must accept the first. */
+  readonly choose: (key: string, born: number) => 'take' | 'skip' | 'stop';
 }
 
 /** Keys that may have to be replicated to Consul, the oldest first. */
@@ -67,16 +67,30 @@ export class KeyQueue {
     return true;
   }
 
+  /** A new key that was deleted while it waited needs no place in the order. */
+  noteDeleted(key: string): void {
+    const waiting = this.#queued.get(key);
+    if (waiting?.born !== undefined) this.#queued.set(key, { ...waiting, born: undefined });
+  }
+
+  *newKeys(): Iterable<string> {
+    for (const [key, { born }] of this.#queued) if (born !== undefined) yield key;
+  }
+
   /** Takes the oldest keys within the bounds, but at least one. */
   take(max: BatchBounds, sizeOf: (key: string) => number): TakenKeys {
     const taken = new Map<string, Waiting>();
     const born = new Map<string, number>();
-    const creations = new Set<number>();
     let bytes = 0;
+    let hasSkipped = false;
     for (const [key, waiting] of this.#queued) {
+      const choice = waiting.born === undefined ? 'take' : max.choose(key, waiting.born);
+      if (choice === 'stop') break;
+      hasSkipped ||= choice === 'skip';
+      // A deletion must not overtake a new key, which may be the same item under another name.
+      if (choice === 'skip' || (hasSkipped && waiting.born === undefined)) continue;
       bytes += sizeOf(key);
-      if (waiting.born !== undefined) creations.add(waiting.born);
-      if (taken.size > 0 && (bytes > max.bytes || creations.size > max.creations)) break;
+      if (taken.size > 0 && bytes > max.bytes) break;
       taken.set(key, waiting);
       if (waiting.born !== undefined) born.set(key, waiting.born);
       if (taken.size >= max.keys) break;

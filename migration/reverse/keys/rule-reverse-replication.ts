@@ -43,8 +43,6 @@ import { firstProblem, unknownCause, type Cause } from '../../ports/problem.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
-/** New keys take a transaction each, and locks wait for the end of a batch. */
-const creationsPerBatch = 16;
 /** A batch costs two flushes and a transaction, however few keys it has. So batches that are not full begin this far apart. */
 const gatherMs = 200;
 /** The locks of a rollback are handed over by parallel transactions. */
@@ -150,7 +148,9 @@ export class RuleReverseReplication {
       isByLock: (key, there) => this.locks.explains(key, there),
     });
     this.#queue = new KeyQueue(options.gateway.clock.monoMs, options.keysMax);
-    this.#order = new CreationOrder(options.gateway.view, options.keysMax);
+    this.#order = new CreationOrder(options.gateway.view, options.keysMax, (folder) =>
+      this.#warnOfLostOrder(folder),
+    );
     this.locks = new SourceLocks({ ...options, wake: () => this.#wake() });
   }
 
@@ -193,6 +193,7 @@ export class RuleReverseReplication {
   committed(key: string): void {
     const born = this.#order.bornByLastWrite(key);
     if (born !== undefined && !this.#swept) this.#order.noteEarly(key);
+    if (this.#queue.has(key) && this.#order.bornOf(key) === undefined) this.#queue.noteDeleted(key);
     this.locks.committed(key);
     this.#touched(key, born);
   }
@@ -524,9 +525,9 @@ export class RuleReverseReplication {
   async #copySome(termCheck: IndexCheck): Promise<void> {
     const { view, clock } = this.#options.gateway;
     const startMs = clock.monoMs();
-    const isOrdered = this.#order.isAffordable(this.#queue.queued);
+    const { choose, shareTransaction } = this.#order.nextBatch(this.#queue.newKeys());
     const taken = this.#queue.take(
-      { keys: keysPerBatch, bytes: txnValueBytesMax, creations: isOrdered ? creationsPerBatch : Infinity },
+      { keys: keysPerBatch, bytes: txnValueBytesMax, choose },
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
     );
     const hasLeftKeys = this.#queue.queued > 0;
@@ -540,11 +541,10 @@ export class RuleReverseReplication {
         const kept = this.locks.keeping(write);
         // A deletion at Consul would release the keeper's lock, unless the same transaction takes it again.
         const mayDelete = write.index === 0 || kept.ops !== undefined || !this.locks.keeps(write.key);
-        return born !== undefined && mayDelete && isOrdered ? { ...kept, born } : kept;
+        return born !== undefined && mayDelete ? { ...kept, born: shareTransaction ? 1 : born } : kept;
       });
       const isDone = await this.#writeAll(termCheck, writes);
       this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys);
-      if (!isOrdered && taken.born.size > 1) this.#warnOfLostOrder();
       if (!isDone) return taken.failed();
       taken.done();
       this.locks.copied(taken.keys);
@@ -554,13 +554,13 @@ export class RuleReverseReplication {
     }
   }
 
-  #warnOfLostOrder(): void {
+  #warnOfLostOrder(folder: string): void {
     const { gateway, rule } = this.#options;
     if (gateway.clock.monoMs() < this.#warnAgainMs) return;
     this.#warnAgainMs = gateway.clock.monoMs() + 60_000;
     gateway.log.warn(
-      { prefix: rule.prefix },
-      'keys are created faster than Consul takes them one by one: at Consul, some new keys share their CreateIndex',
+      { prefix: rule.prefix, folder },
+      'keys are created in this folder faster than Consul takes them one by one: at Consul, some share their CreateIndex',
     );
   }
 

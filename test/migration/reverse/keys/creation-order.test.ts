@@ -1,19 +1,79 @@
 import { expect, test } from '@jest/globals';
 import { CreationOrder } from '../../../../migration/reverse/keys/creation-order.ts';
+import { KeyQueue } from '../../../../migration/reverse/keys/key-queue.ts';
 import { transactionsOf } from '../../../../migration/reverse/keys/source-writes.ts';
 import { LiveGateway } from '../../../support/live-gateway.ts';
 
-test('the order is given up after a minute of backlog, or after ten seconds with 500 keys, and returns with an empty queue', () => {
-  const order = new CreationOrder(new LiveGateway().view, 100);
-  const after = (tookMs: number, hasLeftKeys: boolean): boolean[] => {
-    order.noteBatch(tookMs, hasLeftKeys);
-    return [order.isAffordable(499), order.isAffordable(500)];
+/** Reverse replication that has been behind for so long. */
+function backlog(behindMs: number) {
+  const flooded: string[] = [];
+  const order = new CreationOrder(new LiveGateway().view, 100, (folder) => flooded.push(folder));
+  const queue = new KeyQueue(() => 0, 10_000);
+  order.noteBatch(behindMs, true);
+  let born = 0;
+  return {
+    flooded,
+    queue,
+    create(count: number, ...folders: string[]): void {
+      for (let at = 0; at < count; at++) for (const folder of folders) queue.add(`${folder}/${at}`, ++born);
+    },
+    /** The keys that each transaction creates, until the queue is empty. */
+    drain(): (readonly string[])[] {
+      const transactions: (readonly string[])[] = [];
+      while (queue.queued > 0) {
+        const { choose, shareTransaction } = order.nextBatch(queue.newKeys());
+        const taken = queue.take({ keys: 60, bytes: 1000, choose }, () => 1);
+        transactions.push(...(shareTransaction ? [taken.keys] : taken.keys.map((key) => [key])));
+        taken.done();
+        order.noteBatch(0, queue.queued > 0);
+      }
+      return transactions;
+    },
   };
-  expect([after(9900, true), after(100, true), after(50_000, true), after(100, false)]).toEqual([
-    [true, true],
-    [true, false],
-    [false, false],
-    [true, true],
+}
+
+const jobsOf = (transactions: (readonly string[])[]): string[] =>
+  transactions.map((keys) => keys.filter((key) => key.startsWith('jobs/')).join()).filter(Boolean);
+const jobs = (count: number): string[] => Array.from({ length: count }, (_, at) => `jobs/${at}`);
+
+test('without a backlog each new key has a transaction of its own', () => {
+  const { create, drain } = backlog(9900);
+  create(600, 'jobs', 'logs');
+  expect(drain()).toHaveLength(1200);
+});
+
+test('during a backlog folders share transactions, and each keeps its order', () => {
+  const { create, drain, flooded } = backlog(10_000);
+  for (const folder of ['logs', 'jobs', 'mails']) create(499, folder);
+  const transactions = drain();
+  expect([transactions.length, jobsOf(transactions), flooded]).toEqual([499, jobs(499), []]);
+});
+
+test.each([
+  [10_000, 500],
+  [60_000, 60],
+])(
+  'after %i ms of backlog a folder with %i new keys loses its order, but its neighbour does not',
+  (ms, count) => {
+    const { create, drain, flooded } = backlog(ms);
+    create(count, 'logs');
+    create(14, 'jobs');
+    const transactions = drain();
+    expect([jobsOf(transactions), flooded]).toEqual([jobs(14), ['logs/']]);
+    expect(transactions.length).toBeLessThan(25);
+    create(count, 'logs');
+    expect(drain()).toHaveLength(count);
+  },
+);
+
+test('during a backlog a deletion waits for earlier new keys, and a deleted new key needs no transaction', () => {
+  const { create, drain, queue } = backlog(10_000);
+  create(3, 'done');
+  queue.noteDeleted('done/1');
+  queue.add('todo/2');
+  expect(drain()).toEqual([
+    ['done/0', 'done/1'],
+    ['done/2', 'todo/2'],
   ]);
 });
 
