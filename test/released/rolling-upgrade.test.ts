@@ -85,9 +85,9 @@ describeRealConsul('a rolling upgrade from the last release', () => {
       };
       const evidence = skipMostGates.filter((flag) => flag.startsWith('-skip=report-'));
       const quickly = ['-yes', ...evidence, '-reason=a test is short'];
-      const finish = async (program: readonly string[]): Promise<void> => {
+      const finish = async (program: readonly string[], ...flags: string[]): Promise<void> => {
         await migrate(program, 'run', '-to=cutover', ...quickly);
-        await migrate(program, 'finish', `-from=${consul.url}`, ...quickly);
+        await migrate(program, 'finish', `-from=${consul.url}`, ...quickly, ...flags);
       };
       await migrate(old, 'run', '-to=local-reads', ...quickly);
       if (when === 'after finish') await finish(old);
@@ -154,7 +154,8 @@ describeRealConsul('a rolling upgrade from the last release', () => {
       await oldAgent.restart();
       await expectServed('after');
       if (when === 'in local-reads') {
-        await finish(gatewayCommand());
+        // For ten minutes, this gate can take the last watches of a restarted gateway for those of a client.
+        await finish(gatewayCommand(), '-skip=consul-servers');
         await expectServed('finished');
       }
 
