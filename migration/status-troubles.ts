@@ -53,9 +53,18 @@ export function unreadMigration(why: string): readonly MigrationProblem[] {
 export function migrationProblems(status: StatusBody): readonly MigrationProblem[] {
   return [
     ...fleetProblems(status),
+    ...swapReminders(status),
     ...status.rules.flatMap((rule) => ruleProblems(status, rule)),
     ...problemsOf('clients', clientTexts(status)),
   ];
+}
+
+export function swapReminders({ isCleanupOff }: StatusBody): readonly MigrationProblem[] {
+  return problemsOf('consul', [
+    isCleanupOff &&
+      "Consul's autopilot removes no dead servers. After the last server's swap, run " +
+        '`consul operator autopilot set-config -cleanup-dead-servers=true`',
+  ]);
 }
 
 export function textsOf(problems: readonly MigrationProblem[], needsAttention: boolean): readonly string[] {
@@ -84,12 +93,7 @@ function fleetProblems(status: StatusBody): readonly MigrationProblem[] {
       otherCluster &&
         `another cluster responds at Consul's address (${otherCluster.found}), and nothing is replicated until that is settled`,
     ]),
-    ...problemsOf('consul', [
-      trouble && `the connection to Consul has a problem: ${trouble}`,
-      status.settings?.isCleanupOff &&
-        "Consul's autopilot removes no dead servers. After the last server's swap, run " +
-          '`consul operator autopilot set-config -cleanup-dead-servers=true`',
-    ]),
+    ...problemsOf('consul', [trouble && `the connection to Consul has a problem: ${trouble}`]),
     ...problemsOf(
       'gateway',
       gateways.map(

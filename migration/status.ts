@@ -19,6 +19,8 @@ export interface StatusBody {
   readonly ownAcls?: boolean;
   readonly hosts?: HostCounts | null;
   readonly settings?: SettingsStatus | null;
+  /** As in `settings`, but also before the first step. */
+  readonly isCleanupOff?: true | undefined;
   /** The copier's node name. */
   readonly runner: string | null;
   /** For how long this gateway has known no copier. */

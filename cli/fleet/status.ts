@@ -9,6 +9,7 @@ import { CommandFailure, exitCodeOf } from '../../compat/client/failure.ts';
 import { Api } from '../../compat/client/api.ts';
 import {
   migrationProblems,
+  swapReminders,
   unreadMigration,
   type MigrationProblem,
 } from '../../migration/status-troubles.ts';
@@ -66,12 +67,12 @@ async function once(flags: StatusFlags): Promise<number> {
   return code === 0 && attention ? attentionExitCode : code;
 }
 
-async function problemsOf(api: Api, { Zones }: StatusView): Promise<readonly MigrationProblem[]> {
-  // A gateway that migrates nothing need not load what does.
-  if (!Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back')) return [];
-  return api
-    .own<StatusBody>('GET', '/v1/grapevine/migration/status')
-    .then(migrationProblems, (error: Error) => unreadMigration(error.message));
+async function problemsOf(api: Api, { Zones, InPlace }: StatusView): Promise<readonly MigrationProblem[]> {
+  const ask = (): Promise<StatusBody> => api.own('GET', '/v1/grapevine/migration/status');
+  if (Zones.some(({ Cause }) => Cause === 'lent' || Cause === 'taken-back'))
+    return ask().then(migrationProblems, (error: Error) => unreadMigration(error.message));
+  // Servers are swapped before the first step. Any other gateway that migrates nothing need not load what does.
+  return InPlace === true ? ask().then(swapReminders, () => []) : [];
 }
 
 async function readJson(api: Api): Promise<string> {

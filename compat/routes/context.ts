@@ -79,6 +79,8 @@ export interface RouteContext {
   readonly certificateWarnings?: () => readonly string[];
   /** On a swapped server: why its API is open to more clients than Consul's was. */
   readonly accessProblem?: () => string | undefined;
+  /** The gateway runs on the machine of one of Consul's servers. */
+  readonly isInPlace?: boolean;
   readonly space?: () => SpaceStatus;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;

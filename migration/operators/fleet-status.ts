@@ -54,7 +54,8 @@ export function openFleetStatus(
 
   return async () => {
     const hosts = phases.rules.length === 0 || isOver(phases) ? null : readHosts();
-    const settings = hosts === null ? null : compareSettings(context, { ageMsMax: 60_000, waitMs: 1000 });
+    const hasSettings = hosts !== null || (context.settings.server !== undefined && !isOver(phases));
+    const settings = hasSettings ? compareSettings(context, { ageMsMax: 60_000, waitMs: 1000 }) : null;
     const gateways = (await askAll(gateway, gateway.gateways(), calls.status, {})).map((answer) => ({
       name: answer.member.nodeName,
       alive: answer.member.alive,
@@ -74,7 +75,8 @@ export function openFleetStatus(
       })),
       rehearsal: parts.rehearsals.last() ?? null,
       hosts: await hosts,
-      settings: await settings,
+      settings: hosts && (await settings),
+      isCleanupOff: (await settings)?.isCleanupOff,
       gateways,
     };
   };

@@ -81,6 +81,7 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Tombstones: { Count: view.tombstoneCount(), KeptForConsul: keptForConsul(context) },
     CertificateWarnings: context.certificateWarnings?.() ?? [],
     AccessProblem: context.accessProblem?.() ?? null,
+    InPlace: context.isInPlace === true,
     Space: context.space?.(),
     RestoreLeft: partsLeft(view),
     Copies: copyRows(view, context.sharing),

@@ -38,6 +38,7 @@ export interface StatusView {
   readonly Tombstones?: { readonly Count: number; readonly KeptForConsul: number };
   readonly CertificateWarnings?: readonly string[];
   readonly AccessProblem?: string | null;
+  readonly InPlace?: boolean;
   readonly Space?: SpaceStatus | undefined;
   readonly RestoreLeft?: readonly string[];
   readonly LinksDown?: readonly string[] | undefined;
