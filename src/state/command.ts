@@ -50,6 +50,10 @@ export type AuthoredCommand<C = Command> = C & {
   readonly isAbandoned?: (() => boolean) | undefined;
 };
 
+export function isAbandoned(command: AuthoredCommand): boolean {
+  return command.isAbandoned?.() === true;
+}
+
 export type CommandOutcome =
   | KvOutcome
   | TxnOutcome

@@ -37,7 +37,7 @@ export const groupFaults: readonly PlantedFault[] = [
   ),
   fault(
     'an owner carries out a waiting write whose client has left',
-    'src/node/requests/owned-commands.ts',
+    'src/state/command.ts',
     'return command.isAbandoned?.() === true;',
     'return false;',
     ['sim/abandoned-writes', 'restarted'],

@@ -40,6 +40,15 @@ const obstacles: Readonly<Record<string, () => Promise<Obstacle>>> = {
     await quiet.pass(1500);
     return { quiet, at: must(at) };
   },
+  'behind a batch that the slow disks of the standbys hold up': async () => {
+    world = await ThreeRegions.start([true, false, false]);
+    const { quiet } = world;
+    const leader = world.actor(eu);
+    for (const each of world.of(eu)) if (each !== leader) quiet.fleet.slowDown(each, Infinity, 1500);
+    void quiet.send(leader, put('app/earlier', ''));
+    await quiet.pass(50);
+    return { quiet, at: world.quiet.at(us) };
+  },
   "for the handoff of its zone to another region's group": async () => {
     world = await ThreeRegions.start([true, true, false]);
     const { quiet } = world;
