@@ -6,7 +6,7 @@ import { decodeKv, type KvValue } from '../../src/state/values.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
 import { isLockDelay } from '../consul/write/consul-txn.ts';
 import { opsToKeep, opsToRestore, type LockOps, type LockState } from './rules/lock-ops.ts';
-import { pausedLocks } from './rules/paused-locks.ts';
+import { pausedLocks, pausedLocksMax } from './rules/paused-locks.ts';
 import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { DeletedLocks } from './deleted-locks.ts';
 import { Keeper } from './keeper.ts';
@@ -75,7 +75,7 @@ export class SourceLocks {
   readonly #deleted: DeletedLocks;
   #goal: Goal = 'keep';
   /** In `prepare`: the kept locks that wait for the write pause. */
-  #paused: ReadonlySet<string> = new Set();
+  #paused = new Set<string>();
   /** The operator accepts that this rollback loses locks. */
   #mayLose = false;
   readonly #locks = new LockRecords(({ progress: { state }, isLost }) => {
@@ -190,7 +190,12 @@ export class SourceLocks {
 
   /** To be called with each key that a commit has written. The end of a session changes a restored lock at Consul too. */
   committed(key: string): void {
-    if (this.#isRestoredEarly(key)) this.#lookAgain(key);
+    if (this.#goal !== 'prepare' || this.#goalOf(key) !== 'restore') return;
+    const wasRestored = this.#isRestoredEarly(key);
+    // A client of Consul could take a lock that is released now, so the keeper gets it back while the pause has room.
+    const isFreed = (this.#here(key) ?? free).session === '' && this.#paused.size < pausedLocksMax;
+    if (isFreed) this.#paused.add(key);
+    if (isFreed || wasRestored) this.#lookAgain(key);
   }
 
   /** To be called with the keys of a finished batch. It may have written a new lock without the keeper, or not at all. */

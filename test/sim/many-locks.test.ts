@@ -93,6 +93,35 @@ test('among many held locks, a client of Consul gets no free one before the writ
     plan,
   ));
 
+test('a lock that is released after its early return to Consul goes back to the keeper, not to a client there', () =>
+  play(
+    async (scene) => {
+      const { fleet } = scene;
+      const { source } = fleet.migration;
+      const clients = clientsOf(scene);
+      const [id, stranger] = [await clients.session('release'), await clients.session('release')];
+      const leader = `${prefix}a/leader`;
+      await clients.cutOver(id, [leader, ...keysOf('held', 1500)]);
+      let [isReleased, isPaused, hasWon] = [false, false, false];
+      const contend = (): void => {
+        if (isPaused) return;
+        if (!isReleased && source.holder(leader) === id) {
+          isReleased = true;
+          clients.put(`/v1/kv/${leader}?release=${id}`, '');
+        }
+        hasWon ||= source.ask('PUT', `/v1/kv/${leader}?acquire=${stranger}`, 'result').trim() === 'true';
+        fleet.queue.after(10, contend);
+      };
+      contend();
+      fleet.migration.onStage = (_, { stage }) => (isPaused ||= stage === 'hold');
+      const { result } = await clients.rollBack();
+      expect({ isReleased, hasWon, result }).toEqual({ isReleased: true, hasWon: false, result: 'done' });
+      expect(source.entry(leader)).toMatchObject({ session: '', lockIndex: 1 });
+    },
+    0,
+    plan,
+  ));
+
 test('locks that are taken, released and lost while a rollback restores many others arrive at Consul as they are', () =>
   play(
     async (scene) => {

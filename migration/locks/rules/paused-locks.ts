@@ -1,5 +1,5 @@
 /** Each may take a transaction, and the default budget allows 100 in half a second. */
-const pausedLocksMax = 100;
+export const pausedLocksMax = 100;
 const valueBytesMax = 32 * 1024;
 
 interface KeptLock {
