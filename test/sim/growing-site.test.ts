@@ -5,6 +5,7 @@ import type { Command } from '../../src/state/command.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { entryAt } from './lib/leaders.ts';
 import { QuietFleet } from './lib/quiet-fleet.ts';
+import { createSession } from './lib/regions.ts';
 import { Rng } from './lib/rng.ts';
 
 // A site begins with one server, and adds others while a client writes. `SEEDS=50` runs more seeds.
@@ -190,3 +191,35 @@ test.each(seeds)(
     expect(first.process.port.groups.list().filter((group) => group.region === region)).toHaveLength(1);
   },
 );
+
+// Regions do not agree, so a command on one side of a cut cannot know of a group that the other side has just formed.
+test('two groups of the same servers lose no write and give no lock to two, also when a server is lost', async () => {
+  const quiet = await startSite('1', 2);
+  await grow(quiet, 3);
+  const { fleet } = quiet;
+  const [first, second, third] = [quiet.at(0), quiet.at(1), quiet.at(3)];
+  const { machine } = second.process;
+  const { region, endpoint } = machine.swim.self.facts;
+  const repair = fleet.network.cut((a, b) => a.region !== b.region);
+  fleet.addGateway();
+  void fleet.addGateway().process.port.join([endpoint], 'lan');
+  await quiet.pass(2000);
+  const ids = [1, 2].map((n) => `88888888-0000-4000-8000-00000000000${n}`);
+  const plans = ids.map((id) => groupOfRegion(machine, region, 3, id) as Command);
+  for (const [n, at] of [first, second].entries()) await quiet.do(at, must(plans[n]));
+  repair();
+  await quiet.pass(5000);
+  for (const [n, toNodeId] of ids.entries())
+    await quiet.do(first, { kind: 'zone-delegate', prefix: `${n}/`, toNodeId });
+  await quiet.pass(2000);
+  const acquireBoth = async (at: SimGateway, n: number): Promise<unknown> => {
+    const mode = { kind: 'acquire', session: await createSession(quiet, at, n, { node: first.name }) };
+    const sent = ['0/lock', '1/lock'].map((key) => quiet.send(at, { ...put(key), mode } as Command));
+    return quiet.result(Promise.all(sent));
+  };
+  expect(await acquireBoth(second, 1)).toMatchObject([{ applied: true }, { applied: true }]);
+  second.crash('lost for ever');
+  await quiet.pass(10_000);
+  expect(await acquireBoth(third, 2)).toMatchObject([{ applied: false }, { applied: false }]);
+  expect(groupsAt(third).filter((seats) => seats === 'g1,g3,g5')).toHaveLength(2);
+});

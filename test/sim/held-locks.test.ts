@@ -129,6 +129,23 @@ test.each(['a new key', 'a key that Consul has', 'a contested key'])(
     }),
 );
 
+test('a session that Consul ends in the write pause of a rollback costs no other lock, and at most a second attempt', () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver, pass } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const [ends, stays, held] = [await lock.session(other), await lock.session(other), `${prefix}held`];
+    await lock.acquire(other, ends);
+    await lock.acquire(other, stays, held);
+    await cutOver();
+    migration.onStage = (_, { stage }) => stage === 'hold' && lock.end(ends);
+    await lock.rollBack();
+    if (migration.phaseOf(other, prefix) === 'cutover') await lock.rollBack();
+    await pass(1000);
+    const holders = [key, held].map((each) => migration.source.holder(each));
+    expect([migration.phaseOf(other, prefix), holders]).toEqual(['local-reads', [null, stays]]);
+  }));
+
 test('the keeper takes a lock from a client of Consul once a client of the gateways holds it', () =>
   play(async (scene) => {
     const { other, cutOver, pass } = scene;

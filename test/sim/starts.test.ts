@@ -204,38 +204,51 @@ test.each(['1', '2', '3', '4', '5'])(
   },
 );
 
+/** A group restarts after a far gateway has taken its zone and has granted a lock. The link between them comes up after `linkMs`. */
+async function restartAfterTakeover(seed: string, linkMs: number) {
+  const [first, second] = ['00000000-0000-4000-8000-000000000001', '00000000-0000-4000-8000-000000000002'];
+  const world = await QuietFleet.start(6, 2, seed);
+  const [heir, old] = [world.at(0), world.at(1)];
+  const [far, servers] = [[0, 2, 4].map((n) => world.at(n)), [1, 3, 5].map((n) => world.at(n))];
+  const { machine } = old.process;
+  const id = '99999999-0000-4000-8000-000000000001';
+  await world.do(old, groupOfRegion(machine, machine.swim.self.facts.region, 3, id) as Command);
+  await world.pass(3000);
+  await world.do(heir, { kind: 'zone-delegate', prefix: 'x/', toNodeId: id });
+  await world.do(old, creating(second, old.name, { ttl: '' }));
+  await world.pass(1000);
+  for (const server of servers) server.crash('power cut');
+  await world.pass(30_000);
+  await world.do(heir, { kind: 'zone-takeover', prefix: 'x/', reason: 'test' });
+  await world.do(heir, creating(first, heir.name, { ttl: '' }));
+  expect(await world.do(heir, put('x/leader', '1', { kind: 'acquire', session: first }))).toMatchObject({
+    applied: true,
+  });
+
+  for (const server of servers) {
+    world.fleet.queue.after(linkMs, world.cut(server, ...far));
+    world.fleet.restart(server);
+  }
+  const requests = [put('x/leader', '2', { kind: 'acquire', session: second }), put('x/order', 'paid')];
+  const outcomes = await world.result(Promise.all(requests.map((each) => world.send(old, each))));
+  const [isGranted, isAcknowledged] = outcomes.map((each) => each.kind === 'kv' && each.applied);
+  await world.pass(linkMs + 7000);
+  const isLost = isAcknowledged && readReplica(heir, 'x/order').value === null;
+  return { isGranted, isLost, heir, old, first };
+}
+
+// The link needs longer than an election.
 test.each(['1', '2', '3'])(
   'a restarted group decides nothing in a zone that a far gateway has taken over, seed %s',
   async (seed) => {
-    const [first, second] = ['00000000-0000-4000-8000-000000000001', '00000000-0000-4000-8000-000000000002'];
-    const world = await QuietFleet.start(6, 2, seed);
-    const [heir, old] = [world.at(0), world.at(1)];
-    const [far, servers] = [[0, 2, 4].map((n) => world.at(n)), [1, 3, 5].map((n) => world.at(n))];
-    const { machine } = old.process;
-    const id = '99999999-0000-4000-8000-000000000001';
-    await world.do(old, groupOfRegion(machine, machine.swim.self.facts.region, 3, id) as Command);
-    await world.pass(3000);
-    await world.do(heir, { kind: 'zone-delegate', prefix: 'x/', toNodeId: id });
-    await world.do(old, creating(second, old.name, { ttl: '' }));
-    await world.pass(1000);
-    for (const server of servers) server.crash('power cut');
-    await world.pass(30_000);
-    await world.do(heir, { kind: 'zone-takeover', prefix: 'x/', reason: 'test' });
-    await world.do(heir, creating(first, heir.name, { ttl: '' }));
-    expect(await world.do(heir, put('x/leader', '1', { kind: 'acquire', session: first }))).toMatchObject({
-      applied: true,
-    });
-
-    // The link between the regions needs longer than an election to come up.
-    for (const server of servers) {
-      world.fleet.queue.after(3000, world.cut(server, ...far));
-      world.fleet.restart(server);
-    }
-    const requests = [put('x/leader', '2', { kind: 'acquire', session: second }), put('x/order', 'paid')];
-    const outcomes = await world.result(Promise.all(requests.map((each) => world.send(old, each))));
-    const [isGranted, isAcknowledged] = outcomes.map((each) => each.kind === 'kv' && each.applied);
-    await world.pass(10_000);
-    const isLost = isAcknowledged && readReplica(heir, 'x/order').value === null;
-    expect({ isGranted, isLost }).toEqual({ isGranted: false, isLost: false });
+    expect(await restartAfterTakeover(seed, 3000)).toMatchObject({ isGranted: false, isLost: false });
   },
 );
+
+// Until the link is up, this cannot be told from a cut without a takeover, in which a region must serve its zones.
+test('a group that restarts in a cut serves its zones, and what it decided after a takeover is then listed as conflicts', async () => {
+  const { isGranted, heir, old, first } = await restartAfterTakeover('1', 8000);
+  const conflicts = heir.store.setAside('conflicts', 0, 10).map(({ key }) => key);
+  expect([isGranted, old.store.get(Kind.kv, 'x/leader')?.ix]).toEqual([true, first]);
+  expect(conflicts).toEqual(expect.arrayContaining(['x/leader', 'x/order']));
+});
