@@ -1,11 +1,13 @@
 import { writeFileSync } from 'node:fs';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import { faultKinds, groupFaultKinds, type FaultKind, type PlanLimits } from '../test/sim/lib/plan.ts';
+import { faultKinds, groupFaultKinds, stagedKinds, type PlanLimits } from '../test/sim/lib/plan.ts';
 import { runSeed, type RunResult } from '../test/sim/lib/run-seed.ts';
 import { roam } from '../test/sim/lib/roam.ts';
 import { watchIndexes } from '../test/sim/lib/watching.ts';
 
 // `npm run sim`: runs seeds of the simulator one after the other, until a check fails.
+
+type Faults = NonNullable<PlanLimits['faults']>;
 
 interface Options {
   readonly seeds: number;
@@ -13,7 +15,7 @@ interface Options {
   readonly seed?: string;
   readonly gateways?: number;
   readonly seconds?: number;
-  readonly faults?: readonly FaultKind[];
+  readonly faults?: Faults;
   readonly lent?: boolean;
   readonly moves?: boolean;
   readonly shared?: boolean;
@@ -26,7 +28,7 @@ interface Options {
   readonly verify?: boolean;
 }
 
-const allFaults = [...faultKinds, ...groupFaultKinds];
+const allFaults = [...faultKinds, ...groupFaultKinds, ...Object.keys(stagedKinds)];
 
 function whole(text: string): number {
   const value = Number(text);
@@ -34,13 +36,13 @@ function whole(text: string): number {
   return value;
 }
 
-function kinds(text: string): readonly FaultKind[] {
+function kinds(text: string): Faults {
   const names = text === 'none' ? [] : text.split(',').map((name) => name.trim());
-  const unknown = names.find((name) => !allFaults.some((kind) => kind === name));
+  const unknown = names.find((name) => !allFaults.includes(name));
   if (unknown !== undefined) {
     throw new InvalidArgumentError(`there is no fault "${unknown}". There are: ${allFaults.join(', ')}.`);
   }
-  return names as readonly FaultKind[];
+  return names as Faults;
 }
 
 const program = new Command('npm run sim --')

@@ -2,6 +2,7 @@ import { groupFaults } from './group-faults.ts';
 import { lightAgentFaults } from './light-agent-faults.ts';
 import { sharingFaults } from './sharing-faults.ts';
 import { sickServerFaults } from './sick-server-faults.ts';
+import { stagedFaults } from './staged-faults.ts';
 
 /** A fault that gateways have had, as a change of one place in the code. */
 export interface PlantedFault {
@@ -34,6 +35,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   ...sickServerFaults,
   ...sharingFaults,
   ...lightAgentFaults,
+  ...stagedFaults,
   // The tests of these four assert nothing but that the gate acl-verdicts is green: asking Consul is what notices them.
   {
     name: 'acl-verdicts: the default policy is taken from the asked agent',

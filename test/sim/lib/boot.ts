@@ -1,5 +1,6 @@
 import type { OriginId } from '../../../src/crdt/log-entry.ts';
 import { GatewayMachine } from '../../../src/node/gateway-machine.ts';
+import { noSeat, seatTag } from '../../../src/node/groups/group-forming.ts';
 import type { MachineOptions, MemberChange, PersistMembers } from '../../../src/node/machine-port.ts';
 import { protocolMax, protocolMin } from '../../../src/node/protocol.ts';
 import { Replica } from '../../../src/node/replica/replica.ts';
@@ -20,6 +21,8 @@ export interface BootOptions {
   /** The members that it knows at the start. Left out: those on its disk. */
   readonly known?: readonly PersistedMember[];
   readonly mutation: Mutation;
+  /** Left out: true. */
+  readonly isServer?: boolean;
   /** Left out: no session expires. */
   readonly ttlMsOf?: MachineOptions['ttlMsOf'];
 }
@@ -55,7 +58,7 @@ export function bootMachine(gateway: SimGateway, options: BootOptions): GatewayM
   }
   const machineOptions: MachineOptions = {
     replica,
-    self: selfFacts(gateway, options.region),
+    self: selfFacts(gateway, options.region, options.isServer),
     cluster: replica.cluster,
     incarnation: kept.incarnation,
     known: options.known?.filter(({ facts }) => facts.id !== gateway.nodeId) ?? kept.members,
@@ -106,14 +109,14 @@ export function knownMembers(
   }));
 }
 
-function selfFacts(gateway: SimGateway, region: string): Omit<MemberFacts, 'origin'> {
+function selfFacts(gateway: SimGateway, region: string, isServer = true): Omit<MemberFacts, 'origin'> {
   return {
     name: gateway.name,
     id: gateway.nodeId,
     endpoint: gateway.endpoint,
     datacenter: 'dc1',
     region,
-    tags: { role: 'consul', dc: 'dc1', port: '8300', vsn: '2' },
+    tags: { role: 'consul', dc: 'dc1', port: '8300', vsn: '2', ...(!isServer && { [seatTag]: noSeat }) },
     protocolMin,
     protocolMax,
   };

@@ -6,6 +6,8 @@ export class Excuses {
   readonly restored = new Set<string>();
   /** Whole keys: those in the last batch of a group that has lost its majority. */
   readonly lastWrites = new Set<string>();
+  /** A takeover has bypassed the route that refuses to split an owner's zones, as release 0.9 does. */
+  maySplit = false;
 
   wasTakenOver(key: string): boolean {
     return this.takenOver.has(prefixOf(key));

@@ -286,6 +286,7 @@ export class Fleet {
   }
 
   #place(prefix: string, to: Pick<SimGateway, 'name' | 'nodeId'>): void {
+    if (!this.group.isFormed) return this.queue.after(1000, () => this.#healing || this.#place(prefix, to));
     const founder = this.gateways[0] as SimGateway;
     const command: Command = { kind: 'zone-delegate', prefix, toNodeId: to.nodeId };
     this.clients.command(founder, command, ({ kind }) => {
@@ -297,9 +298,10 @@ export class Fleet {
   takeover(by: SimGateway, rng: Rng): string | undefined {
     const zones = by.machine?.replica.zones ?? [];
     const others = zones.filter(({ ownerId }) => ownerId !== by.nodeId);
-    if (others.length === 0) return undefined;
+    if (others.length === 0 || !this.group.isFormed) return undefined;
     const { prefix } = rng.pick(others);
-    this.#excuse(this.excuses.takenOver, zones, prefix);
+    this.excuseTakeover(zones, prefix, false);
+    this.excuses.maySplit = true;
     this.clients.command(by, { kind: 'zone-takeover', prefix, reason: 'simulated' } as never, (outcome) =>
       this.log(`takeover of ${JSON.stringify(prefix)} by ${by.name}: ${outcome.kind}`),
     );
@@ -308,7 +310,7 @@ export class Fleet {
 
   /** Asks a random gateway to delegate a random zone; answers a text for the trace. */
   handoff(rng: Rng): string | undefined {
-    if (this.up.length === 0) return undefined;
+    if (this.up.length === 0 || !this.group.isFormed) return undefined;
     const asked = rng.pick(this.up);
     const zones = asked.machine?.replica.zones ?? [];
     if (zones.length === 0) return undefined;
@@ -347,6 +349,14 @@ export class Fleet {
     for (const { prefix, ownerId } of zones) {
       if (ownerId === gateway.nodeId) this.#excuse(this.excuses.restored, zones, prefix);
     }
+  }
+
+  /** Excuses a zone that is taken over, and with `all` the other zones of its owner. */
+  excuseTakeover(zones: readonly ZoneValue[], prefix: string, all: boolean): void {
+    const ownerId = zones.find((zone) => zone.prefix === prefix)?.ownerId;
+    for (const zone of zones)
+      if (zone.prefix === prefix || (all && zone.ownerId === ownerId))
+        this.#excuse(this.excuses.takenOver, zones, zone.prefix);
   }
 
   /** Adds the prefixes of the keys that are in this zone. */
@@ -393,6 +403,8 @@ export class Fleet {
       region: this.regionNames[gateway.region] ?? '',
       rng,
       founds,
+      // The checks know only one group.
+      isServer: !this.group.isLate || this.group.isServer(gateway),
       mutation: this.mutation,
       ...(this.leases.isOn && { ttlMsOf: sessionTtlMs }),
     });
@@ -484,6 +496,7 @@ export class Fleet {
       }
     } else if (effect.kind === 'notice') {
       this.log(`${gateway.name} says: ${effect.text} ${JSON.stringify(effect.facts)}`);
+      this.observer.said(gateway, effect.text);
     }
     this.clients.effect(gateway, effect);
   }

@@ -44,9 +44,35 @@ export class SimGroup {
     return this.#fleet.plan.groupSize > 0;
   }
 
+  /** Whether the fleet begins with one server, and the group forms by itself amid the faults. */
+  get isLate(): boolean {
+    return this.#fleet.plan.staged.includes('late-servers');
+  }
+
   /** Whether `form` has done its work. */
   get isReady(): boolean {
-    return !this.isOn || this.#ownsRoot;
+    return !this.isOn || this.isLate || this.#ownsRoot;
+  }
+
+  /** Until then no operator moves a zone. */
+  get isFormed(): boolean {
+    return !this.isLate || this.#ownsRoot;
+  }
+
+  /** Whether any disk has the group's register. */
+  get isKnown(): boolean {
+    return this.#fleet.gateways.some(({ store }) => readGroups(store).has(this.id));
+  }
+
+  /** A late group has got the root zone. */
+  formed(): void {
+    this.#ownsRoot = true;
+  }
+
+  /** Whether a server has stored a batch that writes this key. */
+  hasInSlot(key: string): boolean {
+    const entries = this.#fleet.gateways.flatMap(slotsOf).flatMap((slot) => slot.entries);
+    return entries.some((records) => records.some((record) => record.key === key));
   }
 
   /** The server that serves in the highest ballot. */
@@ -57,7 +83,7 @@ export class SimGroup {
 
   /** Creates the group as an operator would, and delegates the root zone to it. */
   form(): void {
-    if (!this.isOn) return;
+    if (!this.isOn || this.isLate) return;
     const { gateways, plan, clients, queue } = this.#fleet;
     const [founder] = gateways;
     if (founder?.machine === undefined) return;

@@ -116,8 +116,14 @@ export class MigrationProcess {
   }
 
   /** A client's request; calls `done` unless the process ends before. */
-  request(method: Method, url: string, body: string | undefined, done: (answer: HttpAnswer) => void): void {
-    this.#enter(async () => done(await this.#http(method, url, body)));
+  request(
+    method: Method,
+    url: string,
+    body: string | undefined,
+    done: (answer: HttpAnswer) => void,
+    headers: Record<string, string> = {},
+  ): void {
+    this.#enter(async () => done(await this.#http(method, url, body, { headers })));
   }
 
   /** From now on the routes renew the gateways' own sessions, as those of a real process do. */

@@ -53,6 +53,7 @@ export class Migration {
   readonly #lives = new Map<SimGateway, Life>();
   /** Gateways that a step did not wait for, with its prefix: they may answer by the step before. */
   readonly #leftOut = new Set<string>();
+  readonly #stageListeners: Migration['onStage'][] = [];
   #isRunning = false;
 
   constructor(fleet: Fleet, rng: Rng, prefixes: readonly string[]) {
@@ -154,10 +155,16 @@ export class Migration {
     walk();
   }
 
+  /** Adds a listener to the stages of the random operator's moves. */
+  watchStages(listener: Migration['onStage']): void {
+    this.#stageListeners.push(listener);
+  }
+
   begin(): void {
     if (!this.isOn) return;
     this.#isRunning = true;
     this.onStage = (coordinator, begun) => {
+      for (const listener of this.#stageListeners) listener(coordinator, begun);
       this.shared.begun(begun);
       this.#moves.begun(coordinator, begun);
     };

@@ -135,6 +135,10 @@ export class Network {
     return () => this.#cuts.delete(rule);
   }
 
+  get cutCount(): number {
+    return this.#cuts.size;
+  }
+
   heal(): void {
     this.#cuts.clear();
     Object.assign(this.faults, perfectLinks);

@@ -45,6 +45,8 @@ export class Observer {
   readonly #lives = new Map<SimGateway, Life>();
   /** By zone and term: the gateway that accepted writes. */
   readonly #owners = new Map<string, string>();
+  readonly #inspections: ((gateway: SimGateway) => void)[] = [];
+  readonly #lastChecks: (() => string | false)[] = [];
   #freshnessChecks = 0;
 
   constructor(fleet: Fleet) {
@@ -59,6 +61,28 @@ export class Observer {
     this.#fleet.log(`PROBLEM ${text}`);
     if (this.problems.length < problemsMax)
       this.problems.push(`at ${this.#fleet.nowMs.toFixed(3)} ms: ${text}`);
+  }
+
+  /** Adds a check of each running gateway, which is made at every inspection and in the end. */
+  inspectAlso(inspect: (gateway: SimGateway) => void): void {
+    this.#inspections.push(inspect);
+  }
+
+  /** Adds a check of the healed fleet, which returns its problem. */
+  atEnd(check: () => string | false): void {
+    this.#lastChecks.push(check);
+  }
+
+  /** Makes the checks of `inspectAlso` and `atEnd`. */
+  end(): void {
+    for (const gateway of this.#fleet.up) for (const inspect of this.#inspections) inspect(gateway);
+    for (const text of this.#lastChecks.map((check) => check())) if (text !== false) this.problem(text);
+  }
+
+  /** Checks a gateway's notice. Only a gateway whose disk was replaced may find that it is older than its log. */
+  said(gateway: SimGateway, text: string): void {
+    if (text.includes('this database is older') && !this.wasRestored(gateway.nodeId))
+      this.problem(`${gateway.name} has its own disk, and says: ${text}`);
   }
 
   /** Checks the commits of a disk from now on. */
@@ -164,6 +188,7 @@ export class Observer {
       this.#inspectFreshness(gateway, machine);
       this.#inspectTransactions(gateway);
       this.#inspectTicks(gateway);
+      for (const inspect of this.#inspections) inspect(gateway);
     }
   }
 
@@ -211,12 +236,25 @@ export class Observer {
       if (untrue !== undefined) this.problem(`${gateway.name}: ${untrue}`);
       const writer = this.#fleet.writerOf(gateway, after);
       if (writer !== undefined) this.#inspectEntry(gateway, writer.origin, after);
+      if (writer !== undefined && !this.wasRestored(writer.nodeId))
+        this.#inspectSize(gateway, writer.origin, after);
       const isNewOfGroup = writer?.nodeId === group.id && group.shown(gateway, after);
       if (writer === undefined || (writer.nodeId !== gateway.nodeId && !isNewOfGroup)) continue;
       ledger.add({ gateway: gateway.name, ...writer, seq: after.seq, row: after, atMs: nowMs });
       if (after.kind === Kind.kv)
         this.#inspectOwner(gateway, isNewOfGroup ? 'the group' : gateway.name, after);
     }
+  }
+
+  /** A relayed row that knows too few others of its entry would be passed on as all of it. */
+  #inspectSize(gateway: SimGateway, origin: string, row: Row): void {
+    const { ledger, plan, excuses } = this.#fleet;
+    if (!plan.staged.includes('double-relays') || row.kind !== Kind.kv || excuses.covers(row.key)) return;
+    const { size } = new Set(ledger.entry(origin, row.seq).map(registerName));
+    if (row.beside + 1 < size)
+      this.problem(
+        `${gateway.name}: ${rowText(row)} knows ${row.beside + 1} of its entry's ${size} registers`,
+      );
   }
 
   /** Checks that a log entry shows as a whole: each of its other registers is there, or a newer version. */

@@ -36,6 +36,20 @@ export const groupFaultKinds = [
   'large-session',
 ] as const;
 
+/** Faults of several steps, in staged/. Each is for fleets with a group, with a migration, or without one. */
+export const stagedKinds = {
+  'late-servers': 'group',
+  'mute-server': 'group',
+  'returning-owner': 'no migration',
+  'split-transaction': 'no migration',
+  'leaving-clients': 'no migration',
+  'many-locks': 'migration',
+  'double-relays': 'migration',
+  'lost-node-id': 'migration',
+} as const;
+
+export type StagedKind = keyof typeof stagedKinds;
+
 export type FaultKind = (typeof faultKinds)[number] | (typeof groupFaultKinds)[number];
 
 /** The random settings of a run. */
@@ -48,6 +62,7 @@ export interface Plan {
   /** How long the replicas have to become equal after all faults have ended. */
   readonly settleMs: number;
   readonly faults: readonly FaultKind[];
+  readonly staged: readonly StagedKind[];
   readonly faultEveryMs: number;
   readonly links: Partial<LinkFaults>;
   /** How far a wall clock is wrong at most. */
@@ -95,7 +110,7 @@ export interface PlanLimits {
   /** With a group that owns the root zone, and at whose leader many faults aim. */
   readonly group?: boolean;
   /** Only these; all by default. */
-  readonly faults?: readonly FaultKind[];
+  readonly faults?: readonly (FaultKind | StagedKind)[];
 }
 
 /**
@@ -103,7 +118,8 @@ export interface PlanLimits {
  * operations, since some defects show only without them.
  */
 export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
-  const kinds = limits.faults ?? [...faultKinds, ...(limits.group === true ? groupFaultKinds : [])];
+  const named = limits.faults?.filter((kind): kind is FaultKind => !(kind in stagedKinds));
+  const kinds = named ?? [...faultKinds, ...(limits.group === true ? groupFaultKinds : [])];
   const share = rng.pick([0, 0.15, 0.3, 0.5, 1]);
   const sometimes = (weight: number, probability: number): number => (rng.chance(probability) ? weight : 0);
   const lossy = rng.chance(0.6);
@@ -117,6 +133,7 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       (kind) =>
         limits.faults !== undefined || (kind === 'narrow-links' ? rng.split(kind) : rng).chance(share),
     ),
+    staged: stagedOf(rng, limits),
     faultEveryMs: rng.range(500, 5000),
     links: lossy
       ? {
@@ -161,14 +178,23 @@ export function planOf(seed: string, rng: Rng, limits: PlanLimits = {}): Plan {
       clientsPerGateway: 0,
       faultEveryMs: 20_000,
       links: { jitterMs: 1 },
-      faults: limits.faults ?? ['crash', 'partition-set'],
+      faults: named ?? ['crash', 'partition-set'],
     }),
     ...(limits.shared === true && { regions: 1, sharesKeys: true }),
   };
   if (limits.group !== true) return plan;
+  const isGrowing = plan.staged.includes('late-servers');
   return {
     ...plan,
-    groupSize: plan.gateways >= 5 && rng.chance(0.3) ? 5 : 3,
+    groupSize: plan.gateways >= 5 && rng.chance(0.3) && !isGrowing ? 5 : 3,
     faultEveryMs: plan.faultEveryMs / 2,
   };
+}
+
+function stagedOf(rng: Rng, { faults, group, lent, moves }: PlanLimits): readonly StagedKind[] {
+  const migration = lent === true || moves === true;
+  const fits = { group: group === true && !migration, migration, 'no migration': !migration };
+  return (Object.keys(stagedKinds) as StagedKind[]).filter(
+    (kind) => fits[stagedKinds[kind]] && (faults?.includes(kind) ?? rng.split(kind).chance(0.25)),
+  );
 }

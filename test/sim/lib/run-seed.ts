@@ -3,6 +3,7 @@ import type { Mutation } from './mutation.ts';
 import { Nemesis } from './nemesis.ts';
 import { planOf, type Plan, type PlanLimits } from './plan.ts';
 import { Rng } from './rng.ts';
+import { StagedFaults } from './staged/staged-faults.ts';
 import { difference, verdict } from './verdict.ts';
 
 export interface RunOptions {
@@ -66,9 +67,10 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
   let crashed: string | undefined;
   let settledMs: number | undefined;
   const nemesis = new Nemesis(fleet, rng.split('nemesis'));
+  const staged = new StagedFaults(fleet, rng.split('staged'));
   const restore = fleet.leases.isOn ? fleet.migration.time.install() : fleet.migration.install();
   try {
-    settledMs = await live(fleet, nemesis, options.script);
+    settledMs = await live(fleet, nemesis, staged, options.script);
   } catch (error) {
     // A machine that throws has a defect. The final checks would say nothing after that.
     crashed = error instanceof Error ? (error.stack ?? error.message) : String(error);
@@ -90,6 +92,7 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
     virtualMs: fleet.nowMs,
     faults: {
       ...Object.fromEntries(nemesis.counts),
+      ...Object.fromEntries(staged.counts),
       ...(fleet.group.mayLackMajority && { 'wipe beside a leave': 1 }),
     },
     migration: Object.fromEntries(fleet.migration.counts),
@@ -99,11 +102,16 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
   };
 }
 
-async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<number | undefined> {
+async function live(
+  fleet: Fleet,
+  nemesis: Nemesis,
+  staged: StagedFaults,
+  script?: Script,
+): Promise<number | undefined> {
   const { plan, queue, migration, leases } = fleet;
   const settled = migration.isOn ? () => migration.time.settled() : afterPromises;
   const runUntil = (untilMs: number): Promise<void> => queue.runUntilSettled(untilMs, settled);
-  for (let i = 0; i < plan.gateways; i++) fleet.addGateway();
+  for (let i = 0; i < (fleet.group.isLate ? 1 : plan.gateways); i++) fleet.addGateway();
   every(fleet, inspectEveryMs, () => fleet.observer.inspect());
   every(fleet, housekeepingEveryMs, () => fleet.housekeeping());
   if (plan.faults.includes('restore-backup')) every(fleet, backUpEveryMs, () => fleet.backUp());
@@ -119,6 +127,7 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
   Object.assign(fleet.network.faults, plan.links);
   if (script === undefined) {
     nemesis.begin();
+    staged.begin();
     migration.begin();
     leases.begin();
     await runUntil(startMs - 1000 + plan.activeMs);
@@ -126,6 +135,8 @@ async function live(fleet: Fleet, nemesis: Nemesis, script?: Script): Promise<nu
   nemesis.stop();
   fleet.clients.stop();
   migration.stop();
+  staged.stop();
+  while (!staged.isOver) await runUntil(queue.nowMs + 100);
   fleet.heal();
   const healedMs = queue.nowMs;
   fleet.log('healed');

@@ -87,6 +87,7 @@ function firstDifference(a: ReadonlyMap<string, Row>, b: ReadonlyMap<string, Row
 /** The final checks, with the problems that the observer found during the run. */
 export function verdict(fleet: Fleet): readonly string[] {
   fleet.group.excuseLastBatch();
+  fleet.observer.end();
   const problems = [...fleet.observer.problems];
   const different = difference(fleet);
   if (different !== undefined)
