@@ -172,6 +172,7 @@ export function openMigrator(
       resolvedConsulMs: () => shadow.resolvedConsulMs(),
       observed: (read) => shadow.observed(read),
       acknowledged: (write) => shadow.acknowledged(write),
+      relayed: (change) => shadow.relayed(change),
       mark: (what, detail) => shadow.mark(what, detail),
     },
   };

@@ -3,6 +3,7 @@ import type { Caller } from '../../compat/acl/access-control.ts';
 import type { AclSettings } from '../../compat/acl/acl-settings.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
 import type { MigrationKind, MigrationSource, PhaseRule } from '../../src/state/migration/phases.ts';
+import type { Row } from '../../src/state/store.ts';
 import type { GatewayPort, SourceSettings } from './gateway-port.ts';
 import type { UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
@@ -238,6 +239,12 @@ export interface AcknowledgedWrite {
   readonly startedMs?: number;
 }
 
+/** A client's change of the catalog at Consul, which this gateway has stored since. */
+export interface RelayedChange extends Required<Pick<AcknowledgedWrite, 'startedMs' | 'sourceMs'>> {
+  /** The entries that it may have changed. */
+  readonly entries: readonly Pick<Row, 'kind' | 'key'>[];
+}
+
 /** Takes what shadow reads compare and reports show. Its methods neither throw nor wait. */
 export interface EvidenceSink {
   /**
@@ -251,6 +258,7 @@ export interface EvidenceSink {
   resolvedConsulMs?(): number;
   observed(observed: ObservedRead): void;
   acknowledged(write: AcknowledgedWrite): void;
+  relayed(change: RelayedChange): void;
   /** Marks a moment in the chart of a report: a step, a fault, a new history of Consul. */
   mark(what: string, detail: string): void;
 }

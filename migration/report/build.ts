@@ -63,7 +63,10 @@ export function buildReport(
         rules,
         { startedMs, endedMs },
         scope,
-        names.size + (facts.operations.contested?.keys.length ?? 0) > 0,
+        names.size +
+          (facts.operations.contested?.keys.length ?? 0) +
+          (facts.operations.bypassed?.length ?? 0) >
+          0,
       ),
       window: facts.window && windowOf(facts.window, thresholds),
     },

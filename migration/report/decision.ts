@@ -1,3 +1,4 @@
+import { plural } from '../../compat/text/format.ts';
 import type { RuleRef } from './evidence/window.ts';
 import { comparedRules, gateLine, ruleName, thinEvidenceText } from './gates.ts';
 import { type Gate, type Report } from './model.ts';
@@ -9,15 +10,14 @@ export type Decision = NonNullable<Report['decision']>;
 
 /** Whether the report allows the next step. Undefined: it is a trial's, or about no rule in `shadow` or `local-reads`. */
 export function decisionOf(report: Report): Decision | undefined {
-  const [first] = nextRules(report);
-  if (first === undefined || report.run.trial === true) return undefined;
+  if (nextRules(report).length === 0 || report.run.trial === true) return undefined;
   const stopping = stoppingGates(report);
-  const gates = [...stopping, ...(report.redStepGates ?? [])].map(({ name }) => name);
+  const gates = [...stopping, ...redStepGates(report)].map(({ name }) => name);
   const isRefused = stopping.some(refuses);
   const waits = stopping.flatMap(({ waitMs }) => waitMs ?? []);
   return {
     answer: isRefused ? 'no' : gates.length > 0 ? 'not-yet' : 'yes',
-    phase: first.phase === 'shadow' ? 'local-reads' : 'cutover',
+    phase: nextStep(report),
     gates,
     waitMs: isRefused || waits.length === 0 ? null : Math.max(...waits),
   };
@@ -28,6 +28,19 @@ export function nextRules(report: Report): readonly (RuleRef & { readonly phase:
   const rules = comparedRules(report);
   const shadowed = rules.filter(({ phase }) => phase === 'shadow');
   return shadowed.length > 0 ? shadowed : rules;
+}
+
+/** The catalog has no cutover while hosts run Consul's agent, so their swaps come first. */
+function nextStep(report: Report): 'local-reads' | 'swap-hosts' | 'cutover' {
+  const rules = nextRules(report);
+  if (rules[0]?.phase === 'shadow') return 'local-reads';
+  const hasAgents = (report.coverage.hosts?.direct ?? 0) > 0;
+  return hasAgents && rules.some(({ of }) => of === 'catalog') ? 'swap-hosts' : 'cutover';
+}
+
+/** A saved report may have those of the cutover, where the swaps are next. */
+function redStepGates(report: Report): NonNullable<Report['redStepGates']> {
+  return report.decision?.phase === nextStep(report) ? (report.redStepGates ?? []) : [];
 }
 
 /** A red gate about the evidence, such as its age, says nothing against the gateways. Nor does one that turns green with time. */
@@ -52,9 +65,12 @@ export function gatesForStep(report: Report, isCutover: boolean): readonly Gate[
     .map((each) => (each.state === 'unknown' ? { ...each, state: 'green', why: '' } : each));
 }
 
-/** The gates of the report that stop the next step, red ones first. */
+/**
+ * The gates of the report that stop the next step, red ones first. A swap lets a host's clients read at the gateways, so it has the
+ * gates of `local-reads`.
+ */
 function stoppingGates(report: Report): readonly Gate[] {
-  const gates = gatesForStep(report, nextRules(report)[0]?.phase !== 'shadow');
+  const gates = gatesForStep(report, nextStep(report) === 'cutover');
   const stopping = gates.filter((gate) => !isLeftToRun(report, gate));
   return (['red', 'unknown'] as const).flatMap((wanted) => stopping.filter(({ state }) => state === wanted));
 }
@@ -90,16 +106,20 @@ export function decisionText(report: Report): string {
     return sweepTexts[report.verdict.result];
   }
   const { answer, phase, waitMs } = decision;
-  const names = namesOf(nextRules(report));
-  if (answer === 'yes') return `Yes, ${names} may go to ${phase}.`;
+  const [who, step] =
+    phase === 'swap-hosts'
+      ? [`${plural(report.coverage.hosts?.direct ?? 0, 'host')} with Consul's agent`, 'be swapped']
+      : [namesOf(nextRules(report)), `go to ${phase}`];
+  if (answer === 'yes')
+    return `Yes, ${who} may ${step}.${phase === 'swap-hosts' ? ' The cutover is judged after that.' : ''}`;
   if (answer === 'no')
-    return `No, ${names} may not go to ${phase}. The gate report-${stoppingGates(report).find(refuses)?.name} is red.`;
-  if (waitMs === null) return `Not yet: ${names} may go to ${phase} once the open gates are green.`;
+    return `No, ${who} may not ${step}. The gate report-${stoppingGates(report).find(refuses)?.name} is red.`;
+  if (waitMs === null) return `Not yet: ${who} may ${step} once the open gates are green.`;
   const at = clockText(
     new Date(Date.parse(report.run.finishedAt) + waitMs).toISOString(),
     report.run.finishedAt,
   );
-  return `Not yet: ${names} may go to ${phase} in about ${msText(Math.max(1000, waitMs))}, at ${at}, if nothing differs until then.`;
+  return `Not yet: ${who} may ${step} in about ${msText(Math.max(1000, waitMs))}, at ${at}, if nothing differs until then.`;
 }
 
 function namesOf(rules: readonly RuleRef[]): string {
@@ -175,7 +195,7 @@ export function decisionReasons(report: Report): readonly string[] {
   const reasons = stopping
     .filter((gate) => !repeats(gate))
     .map((gate) => `report-${gate.name}: ${line(gate)}${isWaiting(report, gate) ? ' (waiting)' : ''}`);
-  reasons.push(...(report.redStepGates ?? []).map(({ name, detail }) => `${name}: ${detail}`));
+  reasons.push(...redStepGates(report).map(({ name, detail }) => `${name}: ${detail}`));
   const thin = stopping.length === 0 ? thinEvidenceText(report) : undefined;
   if (thin !== undefined) reasons.push(`Warning: ${thin}.`);
   const sweep = report.gate?.find(

@@ -1,6 +1,7 @@
 import { count, plural } from '../../compat/text/format.ts';
-import { differencesOf, keyText, lastingCount } from './differences.ts';
+import { breaksGuarantee, differencesOf, keyText, lastingCount } from './differences.ts';
 import { comparedRules } from './gates.ts';
+import { gravestFirst } from './headline-order.ts';
 import { isFundamental, loadNotes, phasesOf, obstaclesTo, type Obstacle } from './obstacles.ts';
 import type { Judged, Metric, MetricVerdict } from './judge-metric.ts';
 import { metricsOf } from './metrics.ts';
@@ -130,7 +131,7 @@ export function compareReports(
     subjects.kindsAsAtConsul?.some(
       (kind) => name === `responses:${kind}:refused` && !harmed.some((each) => each.kind === kind),
     ) === true;
-  // The first of these that is worse makes the headline, so those that name a client come first.
+  // Among equally grave metrics, those that name a client come first.
   const responses = [
     ...health.metrics,
     ...subjects.metrics,
@@ -154,24 +155,22 @@ export function compareReports(
       ({ cause, name }) => cause !== undefined && !/^(gate:staleness|brief)/.test(name),
     );
   const counts = (metric: Judged): boolean => !isByResponses || saysSomething(metric);
-  const rates = metricsOf(a, b, limits)
+  const plain = metricsOf(a, b, limits);
+  const judged = plain.map((metric) => withNewDifferences(metric, a, b, newDifferences));
+  const ofNew = new Set(judged.filter((metric, at) => metric !== plain[at]).map(({ name }) => name));
+  const rates = judged
     .filter(counts)
     .filter(({ name, verdict }) => verdict === 'worse' || !research.test(name));
-  const symptoms = (isNew ? [...rates, ...staleness.metrics] : [...staleness.metrics, ...rates]).map(
-    (metric) => (hasCause ? { ...metric, cause: undefined } : metric),
+  const symptoms = [...staleness.metrics, ...rates].map((metric) =>
+    hasCause ? { ...metric, cause: undefined } : metric,
   );
-  const metrics = [
-    ...(isNew ? [...symptoms, ...responses] : [...responses, ...symptoms]),
-    ...named.filter(counts),
-  ]
+  const isLasting = ({ name }: Judged): boolean => name === 'persistent' && ofNew.has(name);
+  const metrics = gravestFirst([...responses, ...symptoms, ...named.filter(counts)], isLasting)
     .map((metric): Metric => ({ why: '', isAbsent: false, isMinor: false, ...metric }))
     // A report is the same as itself, however little is known.
     .map((metric) => (isOneReport && !metric.isAbsent ? asSame(metric) : metric))
     .map((metric) => (lacksOnlyBaseline(metric, a, b, limits) ? { ...metric, isMinor: true } : metric))
-    .filter(({ name }) => !isRefused || name === 'persistent')
-    .map((metric) =>
-      isNew && metric.name === 'persistent' ? asWorse(metric, a, b, newDifferences.length) : metric,
-    );
+    .filter(({ name }) => !isRefused || ofNew.has(name));
   const { result, reasons } = overall(a, b, metrics, limits);
   const exitCode = result === 'worse' ? 1 : result === 'unknown' ? 4 : 0;
   return {
@@ -221,13 +220,29 @@ function asSame(metric: Metric): Metric {
   return { ...metric, verdict: 'same', why: '', isMinor: false };
 }
 
-function asWorse(metric: Metric, a: Report, b: Report, entries: number): Metric {
-  const [before, after] = [lastingCount(a), lastingCount(b)];
+/** Returns the metric as worse if B has a new difference of its kind, however little its rate has changed. */
+function withNewDifferences(
+  metric: Judged,
+  a: Report,
+  b: Report,
+  newDifferences: readonly ReportDifference[],
+): Judged {
+  const isOwn = (each: ReportDifference): boolean =>
+    metric.name === (breaksGuarantee(each) ? each.mismatch : 'persistent');
+  const added = newDifferences.filter(isOwn).length;
+  const [before, after] = metric.name === 'persistent' ? [lastingCount(a), lastingCount(b)] : [0, 0];
+  if (added === 0 && (before > 0 || after === 0)) return metric;
+  const worse = { ...metric, verdict: 'worse', why: '', isAbsent: false, isMinor: false } as const;
+  const entries = (many: number): string => plural(many, 'entry', 'entries');
+  const [was = 0, is = 0] = [a, b].map((report) => differencesOf(report).filter(isOwn).length);
+  const sides =
+    added > 0
+      ? { a: entries(was), b: `${entries(is)} (${count(added)} new)` }
+      : { a: count(before), b: count(after) };
   const change =
-    after > before
-      ? `${count(before)} before, ${count(after)} after`
-      : `${plural(entries, 'entry', 'entries')} that did not differ before`;
-  return { ...metric, verdict: 'worse', change, why: '', isAbsent: false, isMinor: false };
+    after > before ? `${count(before)} before, ${count(after)} after` : `${sides.a} before, ${sides.b} after`;
+  // Rates that do not show the change would contradict the verdict.
+  return { ...worse, ...(metric.verdict !== 'worse' && sides), change };
 }
 
 /** Empty also where that cannot be told: A has lasting differences, and its keys cannot be matched or are not all listed. */

@@ -1,3 +1,4 @@
+import { isOwnMachine } from '../../compat/incident/own-machine.ts';
 import type { EvidencePart, LastingDifference, Mark } from './evidence/snapshot.ts';
 import { isSameRule } from './evidence/window.ts';
 import { groupBy, sumOf } from './counts.ts';
@@ -28,8 +29,10 @@ export function listDifferences(
       const state =
         (['ongoing', 'unknown'] as const).find((one) => same.some((each) => each.state === one)) ?? 'ended';
       const clients = groupBy(
-        same.flatMap((each) => each.clients),
-        ({ accessor, address }) => `${accessor} ${address}`,
+        same.flatMap(({ clients: own, gateway }): ReportDifference['clients'] =>
+          own.map((each) => (isOwnMachine(each.address) ? { ...each, host: gateway } : each)),
+        ),
+        ({ accessor, address, host = address }) => `${accessor} ${host}`,
       );
       const cause = causeOf(first, marks);
       return {
@@ -64,6 +67,11 @@ export function differencesOf(report: Report): readonly ReportDifference[] {
 export function lastingCount({ totals, coverage, differences = [] }: Report): number {
   const swept = sumOf(coverage.sweeps ?? [], 'persistent');
   return Math.max(totals.persistent, swept, differences.filter(({ state }) => state === 'ongoing').length);
+}
+
+/** Whether a client has read an outdated value, which may have been so only once. The metric of a diff has the name of the mismatch. */
+export function breaksGuarantee({ mismatch }: ReportDifference): boolean {
+  return causesByKind[mismatch] === brokenGuarantee;
 }
 
 /** A key in clear where it was revealed, and else as its first segment and hash. */

@@ -5,7 +5,14 @@ import { failingKinds } from './responses.ts';
 import type { Gate, GateState, Report, ReportRate } from './model.ts';
 import { clockText, msText, rateText } from './number-text.ts';
 import type { GateLimits } from './thresholds.ts';
-import { isWindowWhole, recentMs, seenWritesText, wantedRate, windowMsMin } from './traffic.ts';
+import {
+  isShortenedByEvidence,
+  isWindowWhole,
+  recentMs,
+  seenWritesText,
+  wantedRate,
+  windowMsMin,
+} from './traffic.ts';
 import { lagAdvice } from '../terminal/lag-cause.ts';
 import { quantile } from './evidence/histogram.ts';
 import { rangeText } from './staleness.ts';
@@ -449,7 +456,10 @@ export function windowGate(report: Report, limits: GateLimits): ReportFinding {
     const observed = `reads were compared for ${msText(continuousMs)}, and ${msText(min ?? 0)} is required`;
     if (continuousMs >= (min ?? 0)) return { state: 'green', observed };
     const waitMs = (min ?? 0) - continuousMs;
-    const shorter = limits.evidenceMs === null ? ', or ask for less with `-evidence 30m`' : '';
+    const shorter =
+      limits.evidenceMs === null && isShortenedByEvidence(min ?? 0)
+        ? ', or ask for less with `-evidence 30m`'
+        : '';
     return { state: 'unknown', observed, why: `wait ${msText(waitMs)}${shorter}`, waitMs };
   });
 }

@@ -58,7 +58,12 @@ const lastingRow: Row = ['persistent', 'lasting differences', judgeLasting];
 
 const otherRows: readonly Row[] = [
   ['read-your-writes', 'own writes not read', failures((r) => r.sessions?.readYourWrites.rate), oldValues],
-  ['monotonic-reads', 'reads that went back', failures((r) => r.sessions?.monotonicReads.rate), oldValues],
+  [
+    'monotonic-reads',
+    'reads that saw an older value again',
+    failures((r) => r.sessions?.monotonicReads.rate),
+    oldValues,
+  ],
   ['index-regressions', 'indexes that fell', rate((r) => r.sessions?.indexRegressions.rate), fallenIndexes],
   ['not-linearizable', 'histories that are not linearizable', share((r) => r.lin?.rate), oldValues],
   ['gamma', 'operations out of order (Γ)', share((r) => r.gamma?.rate), oldValues],
@@ -130,7 +135,12 @@ function judgeLasting(a: Report, b: Report, limits: DiffLimits, widen: number): 
 function prefixRows(a: Report, b: Report): readonly Row[] {
   const nameOf = ({ kind, prefix }: Report['prefixes'][number]): string =>
     kind === 'kv' ? ruleName({ of: kind, prefix }) : kind;
-  const names = [...new Set([...a.prefixes, ...b.prefixes].map(nameOf))];
+  // Where only one report has a rule for a prefix, the other one counts its keys under the rule around it.
+  const [was, is] = [a, b].map(({ coverage }) => new Set(coverage.prefixes));
+  const rows = [...a.prefixes, ...b.prefixes].filter(
+    ({ kind, prefix }) => kind !== 'kv' || was?.has(prefix) === is?.has(prefix),
+  );
+  const names = [...new Set(rows.map(nameOf))];
   // A single prefix would only repeat the total. Of very many prefixes only the first are judged, which are the worst.
   return (names.length < 2 ? [] : names.slice(0, 50)).map((name) => {
     const judge = belowPrefix(({ prefixes }) => prefixes.filter((row) => nameOf(row) === name));

@@ -101,7 +101,12 @@ const difference = z
     endedAt: time.optional().describe('When both sides were first found equal again.'),
     reads: count.optional(),
     clients: z.array(
-      z.object({ accessor: z.string(), address: z.string(), description: z.string().optional() }),
+      z.object({
+        accessor: z.string(),
+        address: z.string(),
+        host: z.string().optional().describe('The gateway on whose machine the client runs.'),
+        description: z.string().optional(),
+      }),
     ),
     gateways: z.array(z.string()),
     cause: z.object({ name: z.string(), text: z.string() }).optional().describe('The likely one.'),
@@ -111,7 +116,7 @@ const difference = z
 const decision = z
   .object({
     answer: z.enum(['yes', 'no', 'not-yet']),
-    phase: z.string().describe('The next one.'),
+    phase: z.string().describe('The next step: `local-reads`, `swap-hosts` or `cutover`.'),
     gates: z.array(z.string()).describe('Those that stop the step.'),
     waitMs: ms
       .nullable()

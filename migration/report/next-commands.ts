@@ -5,6 +5,7 @@ import { differencesOf, lastingCount } from './differences.ts';
 import type { Report } from './model.ts';
 import { durationWord } from './number-text.ts';
 import { failingOf } from './subjects/subject-text.ts';
+import { isShortenedByEvidence } from './traffic.ts';
 
 export interface NextCommand {
   readonly command: string;
@@ -26,8 +27,13 @@ export function nextCommands(report: Report): readonly NextCommand[] {
   const run = (flags: string, why: string): NextCommand =>
     next(`migrate run${subjectWords(report, rules)} -to ${decision.phase}${flags}`, why);
   const step = (why: string): NextCommand => run(decision.phase === 'cutover' ? evidence : '', why);
+  const isSwapNext = decision.phase === 'swap-hosts';
+  if (decision.answer === 'yes' && isSwapNext)
+    return [
+      next('migrate status', 'names the hosts; swap.sh swaps them (docs/runbook.md has the single commands)'),
+      next('migrate report', 'judges the cutover once they are swapped'),
+    ];
   if (decision.answer === 'yes') return [step('checks the other gates, and makes the step')];
-  const stops = (name: string): boolean => decision.gates.includes(name);
   const scope = report.run.scope === undefined ? '' : ` ${ruleWords(report.run.scope)}`;
   const restart = next(
     `migrate report${scope} -restart -reason "what was fixed"`,
@@ -37,9 +43,13 @@ export function nextCommands(report: Report): readonly NextCommand[] {
     if (lastingCount(report) > 0) return [...repairs(report, scope, rules), restart];
     return [next('migrate status', 'shows replication, and names writes that bypass the gateways'), restart];
   }
+  if (isSwapNext) return [next('migrate status', 'shows what has to be fixed before the swaps')];
+  const windowWaitMs = report.gate?.find(({ name }) => name === 'window')?.waitMs;
+  const isLong =
+    windowWaitMs !== undefined && isShortenedByEvidence(windowWaitMs + (report.coverage.continuousMs ?? 0));
   return [
     step('waits for the open gates, rehearses and verifies, and then asks before the step'),
-    ...(evidenceMs === undefined && stops('window')
+    ...(evidenceMs === undefined && decision.gates.includes('window') && isLong
       ? [run(' -evidence 30m', 'needs only 30 minutes of evidence, which the gateways gather actively')]
       : []),
   ];

@@ -1,5 +1,5 @@
 import { count } from '../../compat/text/format.ts';
-import { ruleName } from './gates.ts';
+import { comparedRules, ruleName } from './gates.ts';
 import type { Report } from './model.ts';
 import type { DiffLimits } from './thresholds.ts';
 
@@ -15,7 +15,7 @@ export function obstaclesTo(a: Report, b: Report): readonly Obstacle[] {
   };
   same('kind of report', (report) => report.run.mode);
   same('ignore rules', ({ run }) => `version ${run.rules.version}, ${run.rules.sha256.slice(0, 12)}`);
-  same('what was compared', whatOf);
+  if (![a, b].some(isBaseline)) same('what was compared', whatOf);
   // Random samples estimate the same rates whatever their share. Another share of hashes means other keys.
   if (a.run.sampling.kind !== 'random' && b.run.sampling.kind !== 'random')
     same('sampling', ({ run: { sampling } }) =>
@@ -47,9 +47,22 @@ export function loadNotes(a: Report, b: Report, { loadTolerance }: DiffLimits): 
   });
 }
 
+/** A report from before `shadow` has only the responses, which cover all keys and the catalog whatever the rules are. */
+export function isBaseline(report: Report): boolean {
+  const { responses, totals, run } = report;
+  const hasCompared = totals.compared > 0 || comparedRules(report).length > 0;
+  return responses !== undefined && !hasCompared && run.scope === undefined;
+}
+
 function whatOf({ coverage, run }: Report): string {
+  // A rule below another one adds no key.
+  const prefixes = coverage.prefixes.toSorted().reduce<string[]>((outer, each) => {
+    const last = outer.at(-1);
+    if (last === undefined || !each.startsWith(last)) outer.push(each);
+    return outer;
+  }, []);
   const parts = [
-    coverage.kv && `keys ${coverage.prefixes.toSorted().map(nameOf).join(', ') || 'all'}`,
+    coverage.kv && `keys ${prefixes.map(nameOf).join(', ') || 'all'}`,
     coverage.catalog && 'catalog',
     run.scope !== undefined && `only ${ruleName(run.scope)}`,
   ];

@@ -1,5 +1,6 @@
 import { rateOf } from './counts.ts';
 import type { Counted, Report, ReportHistogram, ReportRate } from './model.ts';
+import { isBaseline } from './obstacles.ts';
 import { sumOf, type Counts } from './subjects/outcomes.ts';
 import { rowsOf, type Subject, type Subjects } from './subjects/subject-model.ts';
 import { staleRate } from './staleness.ts';
@@ -20,7 +21,7 @@ export function contains(outer: Report, inner: Report): boolean {
     a.startedAt <= b.startedAt &&
     a.finishedAt >= b.finishedAt &&
     a.durationMs > b.durationMs &&
-    JSON.stringify(a.scope) === JSON.stringify(b.scope) &&
+    (JSON.stringify(a.scope) === JSON.stringify(b.scope) || isBaseline(inner)) &&
     // A restart of the window in between would have removed a part of `inner` from `outer`.
     (a.window?.kind === 'chosen' ||
       (a.window?.restarts ?? []).every(({ at }) => at <= b.startedAt || restarts.has(at))) &&

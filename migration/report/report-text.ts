@@ -4,7 +4,7 @@ import { unservedTexts } from './subjects/subject-text.ts';
 import { usageInReport } from './usage/usage-text.ts';
 import { decisionOf, decisionReasons, decisionText, isWaiting, verdictWord } from './decision.ts';
 import { isPartial, unjudgedOf, type Comparison, type RunRef } from './diff.ts';
-import { differencesOf, keyText } from './differences.ts';
+import { breaksGuarantee, differencesOf, keyText } from './differences.ts';
 import {
   bypassTexts,
   contestedTexts,
@@ -129,7 +129,7 @@ export function comparisonText(comparison: Comparison): string {
     ),
     ...block('Changed, and no regression', comparison.listed),
     ...block('Likely causes', causesOf(comparison).length > 1 ? causesOf(comparison) : []),
-    ...block('New lasting differences', differenceLines(comparison.newDifferences)),
+    ...newDifferenceGroups(comparison).flatMap(({ title, rows }) => block(title, differenceLines(rows))),
     ...block(
       'What clients got',
       trafficRows(comparison).map(
@@ -145,6 +145,18 @@ export function comparisonText(comparison: Comparison): string {
       ...[notJudgedText(comparison)].filter(Boolean),
     ]),
   ].join('\n');
+}
+
+/** The new differences under their headings. No group is empty. */
+export function newDifferenceGroups({ newDifferences }: Comparison) {
+  return [
+    {
+      id: 'new',
+      title: 'New lasting differences',
+      rows: newDifferences.filter((each) => !breaksGuarantee(each)),
+    },
+    { id: 'outdated', title: 'New reads of outdated values', rows: newDifferences.filter(breaksGuarantee) },
+  ].filter(({ rows }) => rows.length > 0);
 }
 
 function sidesText(metric: Metric): string {
@@ -210,7 +222,9 @@ const faults: readonly (readonly RegExp[])[] = [
 
 /** One likely cause for each fault, the likeliest first. */
 function causesOf({ newDifferences, metrics }: Comparison): readonly string[] {
-  const known = newDifferences.flatMap(({ cause }) => cause?.text ?? []);
+  const known = newDifferences
+    .toSorted((a, b) => Number(breaksGuarantee(a)) - Number(breaksGuarantee(b)))
+    .flatMap(({ cause }) => cause?.text ?? []);
   const explainsDelays = newDifferences.some(({ cause }) => /paused|gateway-down/.test(cause?.name ?? ''));
   const blamed = metrics.filter(({ cause }) => cause !== undefined);
   const causes = blamed.flatMap((metric) => {
@@ -220,7 +234,10 @@ function causesOf({ newDifferences, metrics }: Comparison): readonly string[] {
     const [root = metric] = (fault ?? []).flatMap((each) => blamed.filter(({ name }) => each.test(name)));
     return root.cause ?? [];
   });
-  return [...new Set([...known, ...causes])];
+  // The headline gives the first cause for the first metric.
+  const first = metrics.find(({ verdict }) => verdict === 'worse');
+  const isOfDifference = /^(persistent|read-your-writes|monotonic-reads)/.test(first?.name ?? '');
+  return [...new Set(isOfDifference ? [...known, ...causes] : [...causes, ...known])];
 }
 
 export function comparisonHeadline(comparison: Comparison): string {

@@ -19,7 +19,7 @@ const gateLimits = z.strictObject({
     .boolean()
     .default(true)
     .describe(
-      'Where a day has too few reads to show `nonTransientUpperMax`, four of them are the limit; after a whole window the least ' +
+      'Where a window has too few reads to show `nonTransientUpperMax`, four of them are the limit; after a whole window the least ' +
         'numbers of reads and checks do not count.',
     ),
   noiseMax: limit
@@ -51,7 +51,7 @@ const gateLimits = z.strictObject({
     .positive()
     .nullable()
     .default(null)
-    .describe('As -evidence: replaces `windowMsMin`, and the day of `followTraffic`.'),
+    .describe('As -evidence: replaces `windowMsMin`.'),
   rehearsed: z.boolean().default(true).describe('The rollback was rehearsed in this term.'),
   sameTerm: z.boolean().default(true).describe('All live gateways have applied this term.'),
 });

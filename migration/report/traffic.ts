@@ -10,13 +10,13 @@ const possibleReads = 4;
 
 /**
  * The rate that comparisons have to stay below.
- * A small site would need weeks to show a rate of 10 ppm. There the limit follows its traffic: no more than a few of a day's reads
- * may differ. That is known after a day without a difference, and says as much to its clients.
+ * A small site would need weeks to show a rate of 10 ppm. There the limit follows its traffic: no more than a few of a window's
+ * reads may differ. That is known after one window without a difference, so no gate waits for longer than the operator has set.
  */
 export function wantedRate({ totals, coverage }: Report, limits: GateLimits): number {
   const max = limits.nonTransientUpperMax ?? 1;
   const { continuousMs = 0 } = coverage;
-  const spanMs = limits.evidenceMs ?? dayMs;
+  const spanMs = windowMsMin(limits) ?? dayMs;
   if (!limits.followTraffic || continuousMs === 0 || totals.compared === 0) return max;
   const reads = (totals.compared * spanMs) / continuousMs;
   return Math.max(max, Math.min(1, possibleReads / reads));
@@ -25,6 +25,11 @@ export function wantedRate({ totals, coverage }: Report, limits: GateLimits): nu
 /** How long reads must have been compared; null: the thresholds do not ask. */
 export function windowMsMin(limits: GateLimits): number | null {
   return limits.evidenceMs ?? limits.windowMsMin;
+}
+
+/** Whether `-evidence 30m` would be less than the window that is required. */
+export function isShortenedByEvidence(requiredMs: number): boolean {
+  return requiredMs > 30 * 60_000;
 }
 
 /** Whether a whole window was looked at: what its clients did not do in it they hardly do. */

@@ -8,7 +8,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { relayNode } from './catalog-relay.ts';
+import { relayNode, type WriteTimes } from './catalog-relay.ts';
 import {
   aboutGatewayEntry,
   movesGatewayNode,
@@ -125,16 +125,18 @@ export class CatalogRouter {
   }
 
   #write(asked: RoutedRequest): RouteResult | ProxiedRequest | undefined {
-    const { phases } = this.#context;
+    const { gateway, phases } = this.#context;
     const { request } = asked;
     const { catalog } = phases;
     if (catalog === undefined) return this.#parts.source.passUnruled(asked);
     if (this.#isHere(asked)) return undefined;
+    const startedMs = gateway.clock.monoMs();
     const passed = this.#parts.source.pass(asked);
     if (passed.kind !== 'proxied' || !isDual(catalog.phase) || !registration.test(request.path))
       return passed;
     const relayed = passed.reply.then(async (reply) => {
-      if (reply.status === 200) await this.#relayInTime(request);
+      if (reply.status === 200)
+        await this.#relayInTime(request, { startedMs, sourceMs: gateway.clock.monoMs() });
       return reply;
     });
     return { ...passed, reply: relayed };
@@ -144,10 +146,10 @@ export class CatalogRouter {
    * Stores a client's registration at this gateway after Consul has accepted it. Never rejects, since the client's write has
    * succeeded.
    */
-  async #relayInTime(request: ApiRequest): Promise<void> {
+  async #relayInTime(request: ApiRequest, times: WriteTimes): Promise<void> {
     const { gateway, phases } = this.#context;
     const waitMs = phases.catalog?.phase === 'local-reads' ? localRelayMsMax : relayMsMax;
-    const relayed = this.#relay(request).catch((error: unknown) =>
+    const relayed = this.#relay(request, times).catch((error: unknown) =>
       gateway.log.warn(
         { why: String(error) },
         'a change of the catalog was not relayed: replication will copy it',
@@ -157,13 +159,13 @@ export class CatalogRouter {
   }
 
   /** Stores here what Consul holds of the entries that a request changed there. Undefined: it could not. */
-  async #relay(request: ApiRequest): Promise<readonly MirrorRecord[] | undefined> {
+  async #relay(request: ApiRequest, times: WriteTimes): Promise<readonly MirrorRecord[] | undefined> {
     const parsed = decodeJsonBody(request.body);
     if (!parsed.ok) return undefined;
     const fields = new GoFields(parsed.value, 'Request');
     const removed = { serviceId: fields.string('ServiceID'), checkId: fields.string('CheckID') };
     if (request.path.endsWith('/deregister'))
-      return relayNode(this.#context, fields.string('Node'), { services: [], checks: [] }, [removed]);
+      return relayNode(this.#context, fields.string('Node'), { services: [], checks: [] }, [removed], times);
     const service = fields.object('Service', 'Service');
     const checks = [
       fields.object('Check', 'Check'),
@@ -175,7 +177,7 @@ export class CatalogRouter {
         check === undefined ? [] : check.string('CheckID') || check.string('Name'),
       ),
     };
-    return relayNode(this.#context, fields.string('Node'), written, []);
+    return relayNode(this.#context, fields.string('Node'), written, [], times);
   }
 }
 

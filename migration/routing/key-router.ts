@@ -286,6 +286,7 @@ export class KeyRouter {
     written: RouteResult | ProxiedRequest,
     ops: readonly TxnOp[],
   ): RouteResult | ProxiedRequest {
+    const startedMs = this.#context.gateway.clock.monoMs();
     const announced = async <R extends Reply | ProxiedReply>(pending: Promise<R>): Promise<R> => {
       const { status, body } = await pending;
       // A refusal may mean that the copy is outdated. The client would then read the same index again.
@@ -293,7 +294,7 @@ export class KeyRouter {
         status === 409 &&
         (typeof body === 'string' || Buffer.isBuffer(body)) &&
         body.includes('index is stale');
-      if (status === 200 || isOutdated) void relayTxn(this.#context, ops, status === 200);
+      if (status === 200 || isOutdated) void relayTxn(this.#context, ops, status === 200, startedMs);
       if (status === 200) await this.#parts.peers.announce(undefined);
       return pending;
     };

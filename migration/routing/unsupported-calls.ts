@@ -1,4 +1,5 @@
 import { clientHost, hostName } from '../../compat/incident/client-host.ts';
+import { isOwnMachine } from '../../compat/incident/own-machine.ts';
 import { isUnserved } from '../../compat/routes/route.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { nodeHeader } from '../../compat/wire/http.ts';
@@ -45,9 +46,7 @@ export class UnsupportedCalls {
       request.header('x-forwarded-for'),
       request.remoteAddress,
     );
-    const host = /^(::ffff:)?127\.0\.0\.1$|^::1$|^$/.test(from)
-      ? ownName
-      : flat(hostName(from).slice(0, 256));
+    const host = isOwnMachine(from) ? ownName : flat(hostName(from).slice(0, 256));
     const others = stored?.hosts.filter((each) => each !== host) ?? [];
     this.#endpoints.set(name, { count: (stored?.count ?? 0) + 1, hosts: [...others, host].slice(-hostsMax) });
   }

@@ -294,3 +294,16 @@ test('after a cutover the delay that the round trip predicts is listed, and a lo
     expect(diff(before, await site.window('c', traffic))).toMatch(/WORSE +time until changes reach g3/);
   });
 }, 120_000);
+
+test('a change of the catalog through a gateway has a known time, so a far region that gets it late after the cutover is WORSE', async () => {
+  await atFarSite('1', { migratesCatalog: true }, async (site) => {
+    const traffic = { ...steady, of: 'services', writesAt: [0, 1, 2] } as const;
+    site.delay(10);
+    const before = await site.window('a', traffic);
+    const [, high] = quantileRange(must(slowestGateway(before.report)).arrivals, 0.99);
+    expect(high).toBeLessThan(2 * quantileOf(before.ledger.arrivals('g3'), 1) + 15);
+    await site.cutOver();
+    site.delay(600);
+    expect(diff(before, await site.window('b', traffic))).toMatch(/WORSE +time until changes reach g3/);
+  });
+}, 120_000);

@@ -17,5 +17,6 @@ export const noEvidence: EvidenceSink = {
   responses: () => undefined,
   observed: () => {},
   acknowledged: () => {},
+  relayed: () => {},
   mark: () => {},
 };

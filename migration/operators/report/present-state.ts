@@ -25,14 +25,18 @@ export async function withPresentState(
 ): Promise<Report> {
   if (phases.rules.length === 0 || isOver(phases) || report.run.trial === true) return report;
   const { swapped, left } = await state.hosts();
-  const covered = {
-    ...report,
-    coverage: { ...report.coverage, hosts: { swapped, direct: left?.count ?? null } },
-  };
-  if (report.decision?.answer !== 'yes') return covered;
+  const coverage = { ...report.coverage, hosts: { swapped, direct: left?.count ?? null } };
+  const covered = { ...report, coverage, decision: decisionOf({ ...report, coverage }) };
+  if (covered.decision?.answer !== 'yes') return covered;
   const overview = await inTime(gateway.clock, gatesMsMax, state.gates());
-  const gated = { ...covered, redStepGates: redGatesOf(report, overview) };
+  const gated = { ...covered, redStepGates: redGatesOf(covered, overview) };
   return { ...gated, decision: decisionOf(gated) };
+}
+
+/** The overview has the gates of the cutover. Those about locks ask for the swaps, and do not stop them. */
+function stopsSwaps(gate: string): boolean {
+  const row = rowOf(gate);
+  return row !== undefined && row.steps.includes('local-reads') && row.question !== 'locks';
 }
 
 function redGatesOf(report: Report, overview: Overview | undefined): Report['redStepGates'] {
@@ -44,7 +48,8 @@ function redGatesOf(report: Report, overview: Overview | undefined): Report['red
     // `migrate run` rehearses by itself.
     .filter(
       (gate) => gate.state === 'red' && !gate.name.startsWith('report-') && clearedBy(gate) !== 'rehearse',
-    );
+    )
+    .filter(({ name }) => report.decision?.phase !== 'swap-hosts' || stopsSwaps(name));
   return [...new Map(red.map((gate) => [gate.name, gate])).values()].map(({ name, detail }) => ({
     name,
     detail: rowOf(name)?.isPublic

@@ -1,7 +1,13 @@
 import { count, plural } from '../../../compat/text/format.ts';
 import { isPartial, type Comparison, type KeySets } from '../diff.ts';
 import type { Report, ReportHistogram } from '../model.ts';
-import { comparisonHeadline, namesWho, notJudgedText, trafficRows } from '../report-text.ts';
+import {
+  comparisonHeadline,
+  namesWho,
+  newDifferenceGroups,
+  notJudgedText,
+  trafficRows,
+} from '../report-text.ts';
 import { distribution } from './freshness-section.ts';
 import { measuresArrivals } from '../staleness.ts';
 import { html, type Child, type Markup } from './markup.ts';
@@ -52,8 +58,9 @@ export function diffContent(
         ]),
       ),
     changed.length > 0 && section('changed', 'What changed', metricsTable(changed)),
-    comparison.newDifferences.length > 0 &&
-      section('new', 'New lasting differences', differencesTable(comparison.newDifferences.slice(0, 20))),
+    ...newDifferenceGroups(comparison).map(({ id, title, rows }) =>
+      section(id, title, differencesTable(rows.slice(0, 20))),
+    ),
     comparison.listed.length > 0 &&
       section(
         'listed',

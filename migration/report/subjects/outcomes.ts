@@ -55,6 +55,15 @@ export function classOf(outcome: string): OutcomeClass {
   return classes.get(outcome) ?? 'failed';
 }
 
+/** How much harm an outcome does: a client that is locked out comes first, then wrong or missing results, old ones, and slow ones. */
+export const gravity = { lockedOut: 3, wrong: 2, late: 1, slow: 0 } as const;
+
+export function gravityOf(outcome: string): number {
+  if (outcome === 'slow') return gravity.slow;
+  if (isTiming(outcome) || outcome === 'late') return gravity.late;
+  return ['refused', 'failed'].includes(classOf(outcome)) ? gravity.lockedOut : gravity.wrong;
+}
+
 /** The outcomes for which a gateway looks for a cause. */
 export function isMiss(outcome: string): boolean {
   return outcome === 'empty' || outcome === '404' || outcome === 'NXDOMAIN';

@@ -19,6 +19,7 @@ import {
 } from './subject-model.ts';
 import { SubjectTable, type KnownSubject } from './subject-table.ts';
 import { hostName } from '../../../compat/incident/client-host.ts';
+import { isOwnMachine } from '../../../compat/incident/own-machine.ts';
 
 const waitingMax = 20_000;
 
@@ -240,7 +241,15 @@ export class SubjectCounter {
     const known = seen.get(short);
     if (known !== undefined) return known;
     const text = copyOf(short);
-    const name = type === 'token' ? (text === '' ? 'anonymous' : '') : nameOf(type, text);
+    const isHere = type === 'host' && isOwnMachine(text);
+    const name =
+      type === 'token'
+        ? text === ''
+          ? 'anonymous'
+          : ''
+        : isHere
+          ? this.#gateway.nodeName
+          : nameOf(type, text);
     // Case does not matter to the catalog. It does to permissions, so the name keeps it.
     const identity = type === 'token' ? text : type === 'service' ? name.toLowerCase() : name;
     const subject = this.table.subject(type, this.idOf(type, identity), name);

@@ -4,7 +4,7 @@ import type { Share } from '../evidence/statistics.ts';
 import type { Report } from '../model.ts';
 import { msText, timeText } from '../number-text.ts';
 import { kindName } from '../../../compat/wire/response-counts.ts';
-import { classOf, isNothingFound, slowMs, talliesOf } from './outcomes.ts';
+import { classOf, gravityOf, isNothingFound, slowMs, talliesOf } from './outcomes.ts';
 import { rowsOf, type Sighting, type Subject } from './subject-model.ts';
 
 // Sentences about subjects, and what one report says of them.
@@ -181,21 +181,24 @@ function whenText(finding: Finding | undefined): string {
   return `. ${when}${seen.example === undefined ? '' : `, for example ${seen.example}`}`;
 }
 
-/** The largest first. */
+/** The gravest first, and of those the largest. */
 export function harmsOf(all: readonly Finding[]): readonly Harm[] {
-  return byCause(all.toSorted((a, b) => b.now.hits - a.now.hits || a.now.of - b.now.of)).map((group) => {
-    const [best = [], ...others] = byType(group);
-    return {
-      kind: best[0]?.kind ?? '',
-      outcome: outcomeOf(best),
-      who: subjectsText(subjectsOf(best)).replace(/^./, (letter) => letter.toUpperCase()),
-      what: whatText(best),
-      before: shareText(best, 'before'),
-      also:
-        whenText(best[0]) +
-        (others.length === 0 ? '' : `. Also seen for ${subjectsText(subjectsOf(others.flat()))}`),
-    };
-  });
+  const harms = byCause(all.toSorted((a, b) => b.now.hits - a.now.hits || a.now.of - b.now.of)).map(
+    (group) => {
+      const [best = [], ...others] = byType(group);
+      return {
+        kind: best[0]?.kind ?? '',
+        outcome: outcomeOf(best),
+        who: subjectsText(subjectsOf(best)).replace(/^./, (letter) => letter.toUpperCase()),
+        what: whatText(best),
+        before: shareText(best, 'before'),
+        also:
+          whenText(best[0]) +
+          (others.length === 0 ? '' : `. Also seen for ${subjectsText(subjectsOf(others.flat()))}`),
+      };
+    },
+  );
+  return harms.toSorted((a, b) => gravityOf(b.outcome) - gravityOf(a.outcome));
 }
 
 /** For texts that show a service or a node by its HMAC. Empty: none of these subjects is shown so. */

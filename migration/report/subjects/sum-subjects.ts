@@ -55,6 +55,8 @@ export function sumSubjects(
     told.flatMap((each) => each.sightings ?? []),
     ({ id }) => id,
   );
+  // Every report names its gateways, and so their machines.
+  const servers = new Set(parts.map(({ gateway }) => gateway.name));
   const rows = subjectTypes.flatMap((type) => {
     const ranked = [...sums.values()]
       .filter((row) => row.type === type)
@@ -66,7 +68,7 @@ export function sumSubjects(
       .map(({ row: { id, name, counts, details } }) => ({
         type,
         id,
-        ...(name !== '' && facts.mayName(type, name) && { name }),
+        ...(name !== '' && ((type === 'host' && servers.has(name)) || facts.mayName(type, name)) && { name }),
         counts: type === 'host' ? withLookUpsExplained(counts) : counts,
         ...(details && { details }),
         ...(sightings.has(id) && { seen: sumSightings(sightings.get(id) ?? [], toMs, facts.mayName) }),

@@ -176,6 +176,30 @@ describe('two reports compared', () => {
     expect(compareReports(before, after, defaultThresholds)).toMatchObject({ result: 'worse', exitCode: 1 });
   });
 
+  test.each([
+    ['monotonic-reads', 'reads that saw an older value again', 'New reads of outdated values'],
+    ['read-your-writes', 'own writes not read', 'New reads of outdated values'],
+    ['value', 'lasting differences', 'New lasting differences'],
+  ])(
+    'a new difference of the kind %s that no rate shows is named by its entries',
+    (mismatch, title, heading) => {
+      const after = { ...next, differences: [{ ...must(difference), mismatch, state: 'ended' as const }] };
+      const comparison = compareReports(base, after, defaultThresholds);
+      const text = comparisonText(comparison);
+      expect(comparison.exitCode).toBe(1);
+      expect(text.match(/^ +WORSE .*/gm)).toEqual([`  WORSE   ${title}: 0 entries -> 1 entry (1 new)`]);
+      expect(text).toContain(`\n${heading}\n`);
+    },
+  );
+
+  test('a rule that only divides the same keys is no obstacle, and a rule for other keys is one', () => {
+    const of = (id: string, ...prefixes: string[]): Report => report({ prefixes }, id);
+    const exitCode = (a: Report, b: Report): number => compareReports(a, b, defaultThresholds).exitCode;
+    expect(exitCode(of('a', ''), of('b', '', 'app/'))).toBe(0);
+    expect(exitCode(of('a', 'app/', 'app/x/', 'db/'), of('b', 'app/', 'db/'))).toBe(0);
+    expect(exitCode(of('a', 'app/'), of('b', 'app/', 'db/'))).toBe(3);
+  });
+
   test('a lasting difference that both reports have is not new', () => {
     expect(compareReports(lasting(base, 'a'), lasting(next, 'a'), defaultThresholds).result).not.toBe(
       'worse',

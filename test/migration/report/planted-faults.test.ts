@@ -223,7 +223,7 @@ describe('a lasting difference', () => {
       state: 'ended',
       beganAt,
       reads: 1,
-      clients: [{ address: '127.0.0.1' }],
+      clients: [{ address: '127.0.0.1', host: 'a' }],
     });
     expect(Date.parse(difference?.endedAt ?? '') - fixedMs).toBeLessThanOrEqual(6_000);
     expect(healed.decision?.answer).toBe('no');

@@ -2,7 +2,7 @@ import { Kind } from '../../../../src/state/kinds.ts';
 import type { MigrationKind, PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { Row } from '../../../../src/state/store.ts';
 import { ChangeFeed, type ToldChange } from '../../../calls/change-feed.ts';
-import type { AcknowledgedWrite, PartContext } from '../../../ports/parts.ts';
+import type { AcknowledgedWrite, PartContext, RelayedChange } from '../../../ports/parts.ts';
 import type { Delay, Evidence } from '../../evidence/evidence.ts';
 import type { GatewayVersions } from './gateway-versions.ts';
 
@@ -81,7 +81,7 @@ export class Arrivals {
     if (gap > 0 || gap === -Infinity) this.#consulIndex = stamp;
     if (sinceMs === undefined || !this.#isOwn(origin)) return;
     if (skipped > 0) return this.feed.skip(skipped);
-    const service = kind === Kind.service || kind === Kind.check ? (ix ?? '') : '';
+    const service = serviceOf({ kind, ix });
     // Replication that was late has seen only the last version of each entry. Consul's index bounds the others.
     const unseen = atMs - sinceMs > lateMs ? Math.max(0, gap - 1) : 0;
     this.feed.add({ kind, key, service, term, timeline, stamp, atMs, earlierMs: atMs - sinceMs, unseen });
@@ -102,6 +102,18 @@ export class Arrivals {
       earlierMs: 0,
       isAcknowledged: true,
     });
+  }
+
+  /** Tells what a client's write has changed in the catalog: the entries that have arrived here since it began. */
+  relayed({ entries, startedMs, sourceMs: atMs }: RelayedChange): void {
+    for (const { kind, key } of entries) {
+      const row = this.#context.gateway.view.get(kind, key);
+      const arrival = row && this.#parts.versions.latestOf(row);
+      if (row === undefined || arrival === undefined || arrival.atMs < startedMs) continue;
+      const { term, timeline, stamp } = row;
+      const service = serviceOf(row);
+      this.feed.add({ kind, key, service, term, timeline, stamp, atMs, earlierMs: 0, isAcknowledged: true });
+    }
   }
 
   /** Asks all gateways for their changes, and counts those from before `beforeMs` that have arrived. */
@@ -144,7 +156,7 @@ export class Arrivals {
   #expect(told: ToldChange, earliestMs: number, latestMs: number): boolean {
     const id = `${told.kind} ${told.stamp} ${told.key}`;
     const [known, rule] = [this.#changes.get(id), this.#ruleOf(told.kind, told.key)];
-    // The copier may tell a dual write too, with a less exact time.
+    // The copier may tell a write through a gateway too, with a less exact time.
     if (known !== undefined && (known.isCounted || !told.isAcknowledged)) return true;
     const hasRoom = this.#changes.size < changesMax;
     if (!hasRoom) this.#untimed(rule, 1);
@@ -172,6 +184,10 @@ export class Arrivals {
       gateway.leaderships().some((each) => each.head().origin === origin)
     );
   }
+}
+
+function serviceOf({ kind, ix }: Pick<Row, 'kind' | 'ix'>): string {
+  return kind === Kind.service || kind === Kind.check ? (ix ?? '') : '';
 }
 
 function idOf({ of, term, prefix }: PhaseRule): string {

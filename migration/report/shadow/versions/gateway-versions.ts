@@ -97,6 +97,13 @@ export class GatewayVersions {
     return among(this.#newer.arrivals.get(id)) ?? among(this.#older.arrivals.get(id));
   }
 
+  /** The arrival of the stored version of an entry. Undefined: it was not recorded, or is forgotten. */
+  latestOf({ kind, key, modifyIndex }: Row): Arrival | undefined {
+    const id = `${kind} ${key}`;
+    const latest = (this.#newer.arrivals.get(id) ?? this.#older.arrivals.get(id))?.at(-1);
+    return latest?.modifyIndex === modifyIndex ? latest : undefined;
+  }
+
   /** Between which times this gateway got a version that was made at `madeMs`, or a newer one. Undefined: it still lacks it. */
   arrivalOf(
     kind: Kind,

@@ -333,3 +333,44 @@ test('a report names contested keys, and does not recommend finish', () => {
   expect(text).toMatch(/Contested keys\n.*\n +app\/a[^]*migrate contested/);
   expect(text).not.toContain('migrate finish');
 });
+
+test('a report from passthrough is a baseline for that of one prefix', () => {
+  const fleet = new CountingFleet();
+  fleet.send(key, 3000);
+  const before = fleet.report('passthrough');
+  const baseline = { ...before, coverage: { ...before.coverage, prefixes: [''], catalog: true } };
+  fleet.send(key, 3000);
+  const after = fleet.report('shadow');
+  const ofPrefix = { ...after, run: { ...after.run, scope: { of: 'kv', prefix: 'app/' } } };
+  expect(diff(baseline, ofPrefix)).toMatchObject({ obstacles: [], exitCode: 0 });
+});
+
+test('a locked-out client is named before many slow responses, in the headline of a diff and in one report', () => {
+  const fleet = new CountingFleet();
+  const window = (got: string, tookMs: number): Report => {
+    fleet.send({ ...key, host: '10.9.9.9', token: 'busy', path: 'PUT /v1/kv/b', body: 'true', tookMs }, 3000);
+    fleet.send({ ...key, got }, 40);
+    return fleet.report();
+  };
+  const [a, b] = [window('200', 0), window('403', 2000)];
+  const text = comparisonText(diff(a, b));
+  expect(text).toMatch(
+    /^WORSE: Token billing…: 40 of 40 reads of keys got 403.* Likely cause: a token has lost/,
+  );
+  expect(text).toMatch(/WORSE .*3,000 of 3,000 writes of keys got their response after 800 ms/);
+  expect(reportText(b)).toMatch(/Who is not served\n.*got 403.*\n.*after 800 ms/);
+});
+
+test.each(['127.0.0.1', '::ffff:127.0.0.1', '::1', ''])(
+  'a client at the address "%s" counts for the server that it runs on, also where names are hidden',
+  (host) => {
+    const fleet = new CountingFleet();
+    fleet.mayName = false;
+    fleet.send({ ...key, host, gateway: 0 }, 20);
+    fleet.send({ ...key, host, gateway: 1 }, 10);
+    const hosts = must(fleet.report().subjects).rows.filter(({ type }) => type === 'host');
+    expect(hosts.map(({ name }) => name)).toEqual(
+      fleet.gateways.slice(0, 2).map(({ gateway }) => gateway.name),
+    );
+  },
+);
