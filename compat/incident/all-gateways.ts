@@ -2,9 +2,11 @@ import * as z from 'zod/mini';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { isLive } from '../fleet/member-status.ts';
+import { usedForm } from './clients/used.ts';
 
 const callForm = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('top') }),
+  z.object({ kind: z.literal('users'), used: usedForm }),
   z.object({ kind: z.literal('dependencies') }),
   z.object({ kind: z.literal('purge'), prefix: z.string() }),
   z.object({ kind: z.literal('erase') }),
@@ -23,6 +25,7 @@ export interface Replies<T> {
 
 const waitMs: Readonly<Record<IncidentCall['kind'], number>> = {
   top: 3000,
+  users: 3000,
   dependencies: 1500,
   purge: 10_000,
   // A gateway reads its whole database.

@@ -89,6 +89,17 @@ export interface CheckHistoryBody {
   readonly Notes: readonly string[];
 }
 
+/** `GET /v1/grapevine/users`. */
+export interface UsersBody {
+  /** The accessor ID, or the prefix under which the folder is counted. That of a deep folder lies above it. */
+  readonly Name: string;
+  /** The most recent first. */
+  readonly Clients: readonly (ShownAuthor & { readonly IdleMinutes: number })[];
+  /** Where gateways hold the token themselves. */
+  readonly Settings: readonly { readonly Gateway: string; readonly Key: string }[];
+  readonly Notes: readonly string[];
+}
+
 export const topTypes = ['token', 'host', 'prefix'] as const;
 
 export interface TopRow {

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import * as z from 'zod/mini';
+import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { RunningFleet } from '../../compat/fleet/gossip-fleet.ts';
 import type { Serve } from '../../compat/http/exchange.ts';
@@ -14,6 +15,8 @@ import type { ResponseSink } from '../../compat/wire/response-counts.ts';
 import { ClientCounts } from '../../compat/incident/clients/client-counts.ts';
 import { countResponses } from '../../compat/incident/clients/count-request.ts';
 import { ownDependencies, dependenciesForm } from '../../compat/incident/clients/cut-costs.ts';
+import type { Used } from '../../compat/incident/clients/used.ts';
+import { clientsUsing, usersForm, type Users } from '../../compat/incident/clients/users.ts';
 import type { LightAgentsPort } from '../../compat/light/light-agents-port.ts';
 import type { Log } from '../../src/io/host/logging.ts';
 import { keepUsage } from './kept-usage.ts';
@@ -28,6 +31,9 @@ export interface IncidentParts extends Pick<State, 'journal' | 'space' | 'store'
   /** This gateway's own HTTP API. */
   readonly serve: Serve;
   readonly lightAgents: () => LightAgentsPort;
+  readonly resolve: AccessControl['resolve'];
+  /** The secrets that this gateway holds, by their keys in the configuration. '': none is set. */
+  readonly heldTokens: () => readonly (readonly [key: string, secret: string])[];
 }
 
 export interface Incidents {
@@ -99,7 +105,19 @@ export function openIncidents(parts: IncidentParts): Incidents {
     return { ...recentCountsOf(counts), lacksAgents };
   };
 
+  const users = async (used: Used): Promise<Users> => {
+    const held = used.of === 'token' ? parts.heldTokens().filter(([, secret]) => secret !== '') : [];
+    const settings = await Promise.all(
+      held.map(async ([key, secret]) => {
+        const found = await parts.resolve(secret);
+        return found.kind === 'caller' && found.caller.accessorId === used.name ? key : [];
+      }),
+    );
+    return { clients: clientsUsing(counts, used), settings: settings.flat() };
+  };
+
   const gateways = new AllGateways(fleet.port, async (call) => {
+    if (call.kind === 'users') return users(call.used);
     if (call.kind === 'purge') return purge(call.prefix);
     if (call.kind === 'erase') return parts.store.eraseDeleted().then(() => ({}));
     if (call.kind === 'top') return look();
@@ -117,6 +135,7 @@ export function openIncidents(parts: IncidentParts): Incidents {
       checks,
       purge: (prefix) => gateways.purge(prefix),
       recentCounts: () => gateways.ask({ kind: 'top' }, recentCountsForm),
+      users: (used) => gateways.ask({ kind: 'users', used }, usersForm),
       dependencies: () => gateways.ask({ kind: 'dependencies' }, dependenciesForm),
       describeToken: (accessorId, secret) => describeToken(serve, accessorId, secret).catch(() => undefined),
     },

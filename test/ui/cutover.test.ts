@@ -1,3 +1,4 @@
+import { readFile } from 'node:fs/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Page } from 'playwright-core';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
@@ -166,6 +167,38 @@ describeBrowser('a migration to a group of three, made in the browser', describe
     await open('reports');
     await report().locator('#verdict').waitFor();
     expect(await report().locator('main').textContent()).toContain('app/contested');
+  });
+
+  test('a saved report or comparison names no key, unless the box is ticked', async () => {
+    const saved = async (form: string): Promise<string> => {
+      const [download] = await Promise.all([
+        page.waitForEvent('download'),
+        button(`Save as ${form}`).click(),
+      ]);
+      return readFile(await download.path(), 'utf8');
+    };
+    const compareWith = async (name: string, json: string): Promise<void> => {
+      const file = { name, mimeType: 'application/json', buffer: Buffer.from(json) };
+      await page.locator('input[type=file]').setInputFiles(file);
+      await page.getByText(`${name} is compared with the present`).waitFor();
+    };
+    const box = page.getByRole('checkbox', { name: 'also in saved files' });
+    const hidden = [await saved('JSON'), await saved('HTML')];
+    await box.check();
+    const named = [await saved('JSON'), await saved('HTML')];
+    expect([...hidden, ...named].map((text) => text.includes('app/contested'))).toEqual([
+      false,
+      false,
+      true,
+      true,
+    ]);
+
+    await box.uncheck();
+    await compareWith('hidden.json', hidden[0] ?? '');
+    expect(await saved('HTML')).toMatch(/^(?![^]*app\/(contested|colour))[^]*Two reports compared/);
+    await compareWith('named.json', named[0] ?? '');
+    await button('Save as HTML').click();
+    await page.getByText('Nothing was saved, because the earlier report names keys').waitFor();
   });
 
   test('final is not recommended while Consul is down', async () => {

@@ -80,6 +80,18 @@ describeBrowser('the UI of the reference fleet', describe, () => {
     expect(await fleet.machine('eu-1').api.key('of-dc2')).toBeUndefined();
     await picture(page, 'other-datacenter');
 
+    const far = fleet.machine('us-1').api;
+    const { ID } = await far.json<{ ID: string }>('/v1/session/create', { Name: 'cron' });
+    await far.put(`/v1/kv/lock-of-dc2?acquire=${ID}`);
+    await far.json('/v1/catalog/register', { Node: 'far', Address: '127.0.0.9', Service: { Service: 'db' } });
+    const pages = page.getByRole('navigation', { name: 'Pages' });
+    await pages.getByRole('link', { name: 'Locks' }).click();
+    await page.getByRole('button', { name: 'Read all keys' }).click();
+    await page.getByRole('row', { name: 'cron' }).getByRole('link', { name: 'lock-of-dc2' }).waitFor();
+    await pages.getByRole('link', { name: 'Services' }).click();
+    await page.getByRole('link', { name: 'db', exact: true }).click();
+    await page.getByRole('table', { name: 'Instances' }).getByRole('link', { name: 'far' }).waitFor();
+
     // dc2 follows a folder of dc1.
     await fleet.machine('eu-1').api.putKey('global/colour', 'blue');
     await fleet.run(['share', '-keys=global/']);

@@ -261,6 +261,38 @@ describeBrowser('the pages guard against slips of the hand', describe, () => {
     await page.getByRole('dialog', { name: 'Delete the token cron' }).getByText('role team').waitFor();
   });
 
+  test('the question before the deletion of a token or a folder names the hosts and settings that use it', async () => {
+    const make = (Description: string) =>
+      api.json<Entry & { SecretID: string }>('/v1/acl/token', { Description });
+    const [used, other, idle] = [await make('billing'), await make('shop'), await make('idle')];
+    await api.putKey('billing/rate', 'v');
+    const read = (key: string, host: string, secret: string) =>
+      fetch(`${gateway.url}/v1/kv/${key}`, {
+        headers: { 'x-forwarded-for': host, 'x-consul-token': secret },
+      });
+    await read('billing/rate', '10.0.0.7', used.SecretID);
+    await read('shop/rate', '10.0.0.8', other.SecretID);
+    await api.put('/v1/agent/token/dns', JSON.stringify({ Token: used.SecretID }));
+    const usersOf = async (path: string, label: string): Promise<readonly string[]> => {
+      await open(path);
+      await button(label).click();
+      const users = page.getByRole('dialog').getByRole('region', { name: 'Users' });
+      await users.waitFor();
+      return (await users.getByRole('listitem').allTextContents()).map(
+        (text) => text.split(/, (?!as)/)[0] ?? '',
+      );
+    };
+    expect(await usersOf(`access/tokens/${used.AccessorID}`, 'Delete')).toEqual([
+      `gateway ${gateway.nodeName}, as acl.tokens.dns`,
+      'host 10.0.0.7',
+    ]);
+    expect(await usersOf(`access/tokens/${idle.AccessorID}`, 'Delete')).toEqual([]);
+    expect((await usersOf('keys/billing/', 'Delete folder')).toSorted()).toEqual([
+      'host 10.0.0.7 with the token billing',
+      `host ${gateway.nodeName} with the token Initial Management Token`,
+    ]);
+  });
+
   test('a draft survives a declined Cancel, and a binary value of another client', async () => {
     await open('keys/app/');
     await button('New key').click();

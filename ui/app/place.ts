@@ -70,7 +70,7 @@ function decoded(segments: readonly string[]): string {
 
 /** The other pages show what only a datacenter's own gateways know. */
 export function servesOtherDatacenters(page: PageName): boolean {
-  return ['services', 'nodes', 'keys', 'access'].includes(page);
+  return ['services', 'nodes', 'keys', 'locks', 'access'].includes(page);
 }
 
 export const ownDatacenter = document.documentElement.dataset['datacenter'] ?? '';

@@ -143,6 +143,12 @@ export class ClientCounts {
     if (this.#rows.size > 0) this.#countedBeforeMs = countedMs + downMs;
   }
 
+  /** Every client and prefix, with the time since its last request. */
+  lastSeen(): readonly (Client & Pick<ClientRow, 'prefix'> & { readonly idleMinutes: number })[] {
+    const now = this.#minute;
+    return [...this.#rows.values()].map((row) => ({ ...row, idleMinutes: now - row.minute }));
+  }
+
   /** The counts of the last one to two minutes. */
   recent(): { readonly seconds: number; readonly rows: readonly (readonly [ClientRow, Recent])[] } {
     const minute = this.#minute;

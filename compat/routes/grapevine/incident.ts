@@ -5,7 +5,16 @@ import { authorityOf } from '../../../src/state/migration/phases.ts';
 import { phaseRules } from '../../../src/state/migration/rules.ts';
 import type { Row, Snapshot } from '../../../src/state/store.ts';
 import { denied, lacks, needsOperator, needsRule, withoutDefault, Visible } from '../../acl/rights.ts';
-import type { CheckHistoryBody, KeyHistoryBody, PurgeBody, TopBody, TopRow } from '../../incident/bodies.ts';
+import type {
+  CheckHistoryBody,
+  KeyHistoryBody,
+  PurgeBody,
+  TopBody,
+  TopRow,
+  UsersBody,
+} from '../../incident/bodies.ts';
+import { usagePrefix } from '../../incident/clients/usage.ts';
+import { sumUsers } from '../../incident/clients/users.ts';
 import type { IncidentPort } from '../../incident/incident-port.ts';
 import { readKeyHistory } from '../../incident/key-history.ts';
 import { fullCoreNotes, sumRecentCounts } from '../../incident/top.ts';
@@ -164,6 +173,29 @@ const topRoute = withIncidents(async (request, port, { agent }) => {
   return json(body, request.query.has('pretty'));
 });
 
+/** GET /v1/grapevine/users?accessor= or ?prefix= — who uses a token, or the keys below a prefix. */
+const usersRoute = withIncidents(async (request, port) => {
+  const { query, caller } = request;
+  if (query.has('accessor') === query.has('prefix')) return failure(400, 'Give either ?accessor or ?prefix');
+  const used = query.has('prefix')
+    ? ({ of: 'prefix', name: usagePrefix(query.get('prefix')) } as const)
+    : ({ of: 'token', name: query.get('accessor') } as const);
+  const refusal = used.of === 'prefix' ? lacks(caller, 'key', 'read', query.get('prefix')) : undefined;
+  if (refusal !== undefined) return refusal;
+  const users = sumUsers(await port.users(used), caller);
+  const described = await descriptionsOf(
+    users.Clients.map(({ Token }) => Token),
+    request,
+    port,
+  );
+  const body: UsersBody = {
+    Name: used.name,
+    ...users,
+    Clients: users.Clients.map((each) => ({ ...each, ...described.get(each.Token) })),
+  };
+  return json(body, query.has('pretty'));
+});
+
 /** By accessor ID, for a caller with `acl:read`. */
 async function descriptionsOf(
   tokens: readonly string[],
@@ -208,4 +240,5 @@ export const incidentRoutes: readonly Route[] = [
   { path: '/v1/grapevine/why/service/', methods: { GET: checksRoute('service') }, ...own },
   { path: '/v1/grapevine/why/node/', methods: { GET: checksRoute('node') }, ...own },
   { path: '/v1/grapevine/top', methods: { GET: topRoute }, guard: needsOperator, ...own },
+  { path: '/v1/grapevine/users', methods: { GET: usersRoute }, guard: needsOperator, ...own },
 ];

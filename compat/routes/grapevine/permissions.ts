@@ -48,6 +48,7 @@ export const declarations: Readonly<Record<string, Declaration>> = {
     'key:write',
   ),
   'GET top': read('counts of requests, and the accessors and addresses of clients'),
+  'GET users': read('the clients and settings that use a token, or the clients of a prefix', 'key:read'),
   'GET locks': {
     requires: 'token',
     reveals: 'sessions, the keys that they hold, and the number of those keys',

@@ -59,6 +59,7 @@ const requests: Readonly<Record<string, readonly { readonly rest?: string; reado
   'GET why/node/': [{ rest: secrets.node }],
   'GET history/kv/': [{ rest: secrets.key }, { rest: '?recurse' }],
   'DELETE history/kv/': [{ rest: `${secrets.key}/other?recurse` }],
+  'GET users': [{ rest: `?prefix=${secrets.key}/` }, { rest: '?prefix=' }],
   'GET mirror/state': [{ rest: '?source=x' }],
   'GET mirror/held': ['kv', 'node', 'service', 'check'].map((kind) => ({ rest: `?source=x&kind=${kind}` })),
   'POST mirror/apply': [{ body: { Source: 'x', Records: records } }],

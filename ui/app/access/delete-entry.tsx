@@ -3,6 +3,7 @@ import { useAnswer } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
 import { Names } from '../parts/names.tsx';
 import { visible } from '../parts/text.ts';
+import { Users, useUsers } from '../parts/users.tsx';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
 import { grantsOf, idOf, labelOf, singular, type AclEntry, type AclKind } from './entries.ts';
@@ -19,8 +20,11 @@ export function DeleteEntry(props: {
   const { kind, entry, onClose } = props;
   const tokens = useAnswer<Entries>(kind === 'tokens' ? undefined : '/v1/acl/tokens');
   const roles = useAnswer<Entries>(kind === 'policies' ? '/v1/acl/roles' : undefined);
+  const clients = useUsers('token', kind === 'tokens' ? idOf(entry) : undefined);
   const isKnown =
-    kind === 'tokens' || (tokens.value !== undefined && (kind === 'roles' || roles.value !== undefined));
+    kind === 'tokens'
+      ? clients.isSettled
+      : tokens.value !== undefined && (kind === 'roles' || roles.value !== undefined);
   const users = isKnown ? usersOf(entry, tokens.value ?? [], roles.value ?? []) : undefined;
   return (
     <WriteDialog
@@ -32,7 +36,10 @@ export function DeleteEntry(props: {
       onClose={onClose}
     >
       {kind === 'tokens' ? (
-        <TokenUse entry={entry} />
+        <>
+          <Users {...clients} />
+          <TokenUse entry={entry} />
+        </>
       ) : (
         <Loaded of={{ value: users, problem: tokens.problem ?? roles.problem }}>
           {(names) => (

@@ -3,6 +3,7 @@ import type { KeyEntry } from '../consul.ts';
 import { ask, type Problem, useAnswer } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
+import { Users, useUsers } from '../parts/users.tsx';
 import { WriteDialog } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
 import { token } from '../token.ts';
@@ -42,6 +43,7 @@ export function DeleteFolder({ prefix, onClose }: { readonly prefix: string; rea
     { version: String(round) },
   );
   const holders = new Map(sessions.value?.map(({ ID, Name, Node }) => [ID, `${Name || ID} on ${Node}`]));
+  const clients = useUsers('prefix', prefix);
   const isApplied = () => isGone(`${keyPath(prefix)}?keys`);
   const count = entries.problem === undefined ? entries.value?.length : undefined;
   return (
@@ -49,7 +51,7 @@ export function DeleteFolder({ prefix, onClose }: { readonly prefix: string; rea
       title={`Delete the folder ${visible(prefix)}?`}
       label={count ? `Delete ${plural(count, 'key')}` : 'Delete'}
       isDanger
-      write={count ? { method: 'DELETE', path, check, isApplied } : undefined}
+      write={count && clients.isSettled ? { method: 'DELETE', path, check, isApplied } : undefined}
       onDone={() => go({ page: 'keys', name: folderOf(prefix) })}
       onClose={onClose}
     >
@@ -69,6 +71,7 @@ export function DeleteFolder({ prefix, onClose }: { readonly prefix: string; rea
                     : `${plural(locked.length, 'key is', 'keys are')} locked. Another client can take a deleted lock while its holder still works.`}
                 </p>
                 <Names of={locked} />
+                <Users {...clients} />
                 <p>This permanently deletes {plural(all.length, 'key')}, subfolders included:</p>
                 <Names of={all.map(({ Key }) => Key)} />
               </>

@@ -5,7 +5,7 @@ import { WriteDialog } from '../parts/write-dialog.tsx';
 import { useRights } from '../rights.ts';
 import { token } from '../token.ts';
 import { Names } from '../parts/names.tsx';
-import { isIncomplete, useSessions } from './sessions.ts';
+import { isIncomplete, unlistedLocks, useSessions } from './sessions.ts';
 import { plural } from '../../../compat/text/format.ts';
 
 /** Can be confirmed only once the session's keys are known. */
@@ -37,10 +37,10 @@ export function EndSession({ id, onClose }: { readonly id: string; readonly onCl
                 <Consequences session={session} />
               ) : (
                 <div class="notice">
-                  Some keys are in passthrough, so only Consul knows which of them this session holds.
+                  {unlistedLocks().why}, so it is not known yet which keys this session holds.
                   <p class="row">
                     <button type="button" onClick={() => void readAllKeys()}>
-                      Read all keys from Consul
+                      {unlistedLocks().label}
                     </button>
                   </p>
                 </div>

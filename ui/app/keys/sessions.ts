@@ -1,12 +1,38 @@
 import type { HeldSession, KeyEntry } from '../consul.ts';
 import { ask, useLive, wholeCatalogMs, type Live } from '../live.ts';
+import { shownDatacenter } from '../place.ts';
 import { token, useStateOfToken } from '../token.ts';
 
 export const isIncomplete = ({ KeysComplete }: HeldSession): boolean => KeysComplete === false;
 
-/** The sessions with their keys. Locks on keys in `passthrough` are known only after `readAllKeys`. */
+type ListedSession = Omit<HeldSession, 'Session' | 'Keys'> & { readonly ID: string };
+
+/** Another datacenter may be Consul's, which lists its sessions without their keys. */
+function useHolders(): Live<readonly HeldSession[]> {
+  const isAbroad = shownDatacenter() !== '';
+  const own = useLive<readonly HeldSession[]>(isAbroad ? undefined : '/v1/grapevine/locks', wholeCatalogMs);
+  const { value, problem } = useLive<readonly ListedSession[] | null>(
+    isAbroad ? '/v1/session/list' : undefined,
+    wholeCatalogMs,
+  );
+  if (!isAbroad) return own;
+  const held = (value ?? []).map((each) => ({ ...each, Session: each.ID, Keys: [], KeysComplete: false }));
+  return { value: value === undefined ? undefined : held, problem };
+}
+
+/** Why the locks of a session are not known, and who knows them. */
+export function unlistedLocks(): { readonly why: string; readonly label: string } {
+  return shownDatacenter() === ''
+    ? {
+        why: 'Some keys are in passthrough, and the gateways have no copy of them',
+        label: 'Read all keys from Consul',
+      }
+    : { why: 'Another datacenter names its locks only in a list of all keys', label: 'Read all keys' };
+}
+
+/** The sessions with their keys. Locks on keys in `passthrough` or in another datacenter are known only after `readAllKeys`. */
 export function useSessions() {
-  const live = useLive<readonly HeldSession[]>('/v1/grapevine/locks', wholeCatalogMs);
+  const live = useHolders();
   const [locked, setLocked] = useStateOfToken<Live<readonly KeyEntry[]>>();
   const readAllKeys = async (): Promise<void> => {
     const answer = await ask('/v1/kv/?recurse', { secret: token.get() });
@@ -16,7 +42,7 @@ export function useSessions() {
   };
   return {
     sessions: { ...live, value: live.value?.map((session) => withLocks(session, locked?.value)) },
-    hasPassthrough: live.value?.some(isIncomplete) === true,
+    hasUnlisted: live.value?.some(isIncomplete) === true,
     locked,
     readAllKeys,
   };

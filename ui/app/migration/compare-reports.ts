@@ -7,6 +7,12 @@ import { parseReport } from '../../../migration/report/parse.ts';
 import { defaultThresholds } from '../../../migration/report/thresholds.ts';
 import { err, ok, type Result } from '../../../src/kernel/result.ts';
 
+/** Whether a saved report names keys, hosts or services. Its comparison would name them too. */
+export function isRevealed(report: string): boolean {
+  const parsed = parseReport(report);
+  return parsed.ok && parsed.value.run.redaction.mode === 'revealed';
+}
+
 /**
  * The page of `grapevine report diff`, made in the browser, so that no gateway parses a file of many megabytes. It takes its style
  * and its content security policy from `reportPage`.

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
 import type { HeldSession } from '../consul.ts';
 import { EndSession } from '../keys/end-session.tsx';
-import { isIncomplete, useSessions } from '../keys/sessions.ts';
+import { isIncomplete, unlistedLocks, useSessions } from '../keys/sessions.ts';
 import { Link } from '../parts/link.tsx';
 import { List, Search } from '../parts/list.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
@@ -10,19 +10,19 @@ import { useParameter } from '../place.ts';
 import { usePermissions, useRights } from '../rights.ts';
 
 export function LocksPage() {
-  const { sessions, hasPassthrough, locked, readAllKeys } = useSessions();
+  const { sessions, hasUnlisted, locked, readAllKeys } = useSessions();
   const [search, setSearch] = useParameter('filter');
   const [ending, setEnding] = useState<string>();
   return (
     <>
       <h2>Locks and sessions</h2>
-      {hasPassthrough && (
+      {hasUnlisted && (
         <div class="notice">
-          Some keys are in passthrough. The gateways have no copy of them, so their locks are{' '}
+          {unlistedLocks().why}, so those locks are{' '}
           {locked?.value === undefined ? 'not listed.' : 'listed as they were when you read all keys.'}
           <p class="row">
             <button type="button" onClick={() => void readAllKeys()}>
-              Read all keys from Consul
+              {unlistedLocks().label}
             </button>
           </p>
         </div>

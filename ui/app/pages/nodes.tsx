@@ -14,7 +14,7 @@ import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { MetaList, Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
-import { shownDatacenter, useParameter } from '../place.ts';
+import { useParameter } from '../place.ts';
 import { NodeSessions } from './locks.tsx';
 import { CheckHistoryNote, useCheckHistory } from '../parts/check-history.tsx';
 
@@ -100,7 +100,7 @@ export function NodePage({ name }: { readonly name: string }) {
                   { title: 'Tags', cell: ({ Tags: tags }) => <Tags of={tags} /> },
                 ]}
               />
-              {shownDatacenter() === '' && <NodeSessions node={name} />}
+              <NodeSessions node={name} />
             </>
           )}
         </Loaded>

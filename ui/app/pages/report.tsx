@@ -1,4 +1,5 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { errorText } from '../../../src/kernel/error-text.ts';
 import { askText, type Live } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
 import { base } from '../place.ts';
@@ -10,23 +11,32 @@ import { order } from '../migration/orders.ts';
 import { RestartDialog } from '../migration/restart-dialog.tsx';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 
-/** The consistency report of the fleet, as `grapevine migrate report` writes it. All gateways are asked, so it is made on request. */
+const [pagePath, jsonPath] = [`${base}report?`, '/v1/grapevine/migration/report?settle=6s&'];
+
+function queryOf(reveals: boolean, evidence: string): string {
+  return new URLSearchParams({
+    ...(reveals && { reveal: 'true' }),
+    ...(evidence !== '' && { evidence }),
+  }).toString();
+}
+
+/**
+ * The consistency report of the fleet, as `grapevine migrate report` writes it. All gateways are asked, so it is made on request.
+ * The page names what the token may read. A saved file is passed on, so it has those names only on request.
+ */
 export function ReportPage() {
   const secret = token.use();
   const [asked, setAsked] = useState(0);
   const [report, setReport] = useState<Live<string>>({});
-  const [comparison, setComparison] = useState<string>();
+  const [comparison, setComparison] = useState<{ readonly earlier: string; readonly html: string }>();
   const [note, setNote] = useState('');
-  const [reveals, setReveals] = useState(true);
+  const [savesNames, setSavesNames] = useState(false);
   const [evidence, setEvidence] = useState('');
   const [typed, setTyped] = useState('');
   const [isRestarting, setRestarting] = useState(false);
   const mayOrder = useMayWrite('operator');
   const writer = useWrite();
-  const query = new URLSearchParams({
-    ...(reveals && { reveal: 'true' }),
-    ...(evidence !== '' && { evidence }),
-  }).toString();
+  const query = queryOf(true, evidence);
   const refresh = (): void => setAsked((before) => before + 1);
   const gather = (event: Event): void => {
     event.preventDefault();
@@ -45,44 +55,59 @@ export function ReportPage() {
     setReport({});
     setComparison(undefined);
     setNote('');
-    void askText(`${base}report?${query}`, { secret, signal: stop.signal, timeoutMs: 60_000 }).then(
-      (answer) => {
-        if (!stop.signal.aborted) setReport(answer.ok ? { value: answer.body } : { problem: answer.problem });
-      },
-    );
+    void askText(`${pagePath}${query}`, { secret, signal: stop.signal, timeoutMs: 60_000 }).then((answer) => {
+      if (!stop.signal.aborted) setReport(answer.ok ? { value: answer.body } : { problem: answer.problem });
+    });
     return () => stop.abort();
   }, [secret, asked, query]);
-  /** Gives `use` the present report as JSON. Shows the text that `use` returns. */
-  const withJson = async (use: (json: string) => string | Promise<string>): Promise<void> => {
+  /** Shows the text that `work` returns, or why it has failed. */
+  const withNote = (work: () => Promise<string>): void => {
     setNote('Asking all gateways…');
-    const answer = await askText(`/v1/grapevine/migration/report?settle=6s&${query}`, {
-      secret,
-      timeoutMs: 60_000,
-    });
-    try {
-      setNote(answer.ok ? await use(answer.body) : `No report was made: ${answer.problem.text}`);
-    } catch (error) {
-      setNote(`That failed: ${String(error)}. Reload this page.`);
-    }
+    work().then(setNote, (error: unknown) => setNote(errorText(error)));
   };
-  const saveJson = (json: string): string => {
-    save(json, `migration-report-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}.json`);
-    return reveals
-      ? 'Saved. The file names the keys, hosts and services that your token may read.'
-      : 'Saved.';
+  const present = async (path: string, reveals: boolean): Promise<string> => {
+    const answer = await askText(`${path}${queryOf(reveals, evidence)}`, { secret, timeoutMs: 60_000 });
+    if (!answer.ok) throw new Error(`No report was made: ${answer.problem.text}`);
+    return answer.body;
   };
-  const compare = async (file: File, json: string): Promise<string> => {
-    const { comparisonPage } = await import('../migration/compare-reports.ts');
-    const page = comparisonPage(await file.text(), json, report.value ?? '');
-    setComparison(page.ok ? page.value : undefined);
-    return page.ok
-      ? `${file.name} is compared with the present. Refresh shows the report again.`
-      : page.error;
+  const comparedWith = async (earlier: string, reveals: boolean, reportPage: string): Promise<string> => {
+    const { comparisonPage, isRevealed } = await import('../migration/compare-reports.ts');
+    if (!reveals && isRevealed(earlier))
+      throw new Error(
+        'Nothing was saved, because the earlier report names keys, hosts or services. To save them, tick the box above.',
+      );
+    const page = comparisonPage(earlier, await present(jsonPath, reveals), reportPage);
+    if (!page.ok) throw new Error(page.error);
+    return page.value;
+  };
+  const saved = savesNames
+    ? 'Saved. The file names the keys, hosts and services that your token may read.'
+    : 'Saved.';
+  const saveJson = async (): Promise<string> => {
+    const time = new Date().toISOString().slice(0, 19).replaceAll(':', '');
+    save(await present(jsonPath, savesNames), `migration-report-${time}.json`);
+    return saved;
+  };
+  const saveHtml = async (): Promise<string> => {
+    const page = savesNames ? (report.value ?? '') : await present(pagePath, false);
+    if (comparison === undefined) save(page, 'migration-report.html');
+    else
+      save(
+        savesNames ? comparison.html : await comparedWith(comparison.earlier, false, page),
+        'migration-diff.html',
+      );
+    return saved;
+  };
+  const compare = async (file: File): Promise<string> => {
+    setComparison(undefined);
+    const earlier = await file.text();
+    setComparison({ earlier, html: await comparedWith(earlier, true, report.value ?? '') });
+    return `${file.name} is compared with the present. Refresh shows the report again.`;
   };
   const pick = (input: HTMLInputElement): void => {
     const [file] = input.files ?? [];
     input.value = '';
-    if (file !== undefined) void withJson((json) => compare(file, json));
+    if (file !== undefined) withNote(() => compare(file));
   };
   const isMissing = report.value === undefined;
   return (
@@ -92,16 +117,10 @@ export function ReportPage() {
         <button type="button" onClick={refresh}>
           Refresh
         </button>
-        <button
-          type="button"
-          disabled={isMissing}
-          onClick={() =>
-            save(comparison ?? report.value ?? '', `migration-${comparison ? 'diff' : 'report'}.html`)
-          }
-        >
+        <button type="button" disabled={isMissing} onClick={() => withNote(saveHtml)}>
           Save as HTML
         </button>
-        <button type="button" disabled={isMissing} onClick={() => void withJson(saveJson)}>
+        <button type="button" disabled={isMissing} onClick={() => withNote(saveJson)}>
           Save as JSON
         </button>
         <button type="button" disabled={isMissing} onClick={() => picker.current?.click()}>
@@ -118,10 +137,10 @@ export function ReportPage() {
       <label class="check">
         <input
           type="checkbox"
-          checked={reveals}
-          onChange={(event) => setReveals(event.currentTarget.checked)}
+          checked={savesNames}
+          onChange={(event) => setSavesNames(event.currentTarget.checked)}
         />{' '}
-        Name the keys, hosts and services that this token may read, also in saved files
+        Name keys, hosts and services also in saved files, as with -reveal
       </label>
       {mayOrder && (
         <form class="row item new-rule" onSubmit={gather}>
@@ -141,7 +160,9 @@ export function ReportPage() {
           {note}
         </p>
       )}
-      <Loaded of={report}>{(html) => <Frame key={comparison} html={comparison ?? html} />}</Loaded>
+      <Loaded of={report}>
+        {(html) => <Frame key={comparison?.html} html={comparison?.html ?? html} />}
+      </Loaded>
     </>
   );
 }
