@@ -246,7 +246,7 @@ describeRealConsul('who is harmed on the reference fleet, with a light agent and
           await repeat(6, async () => expect((await busy.put(`/v1/session/renew/${id}`)).status).toBe(404));
       });
       expect(diffText(clean, after)).toMatch(
-        /WORSE +Lost sessions: 1 session was lost, with any locks, on host 127\.0\.0\.1/,
+        /WORSE +Lost sessions: 1 session was lost, with any locks, on host (eu|us)-\d: /,
       );
     },
     testMsMax,
