@@ -1,8 +1,9 @@
-import { afterAll, expect, test } from '@jest/globals';
+import { afterAll, expect, jest, test } from '@jest/globals';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { MemoryStore } from '../../support/memory-store.ts';
+import { SqliteConnection } from '../../../src/io/store/sqlite/connection.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { atOnce } from '../../../src/kernel/steps.ts';
@@ -154,5 +155,23 @@ test('snapshots taken before and during a sliced transaction show nothing of it 
   store.transact(() => write(store, 50));
   expect([all(before), all(during)]).toEqual([first, second]);
   expect(all(store)).not.toEqual(second);
+  store.close();
+});
+
+test('a scan that fits into one page takes one statement, and leaves out what is written after it', () => {
+  const store = new SqliteStore({ file: ':memory:' });
+  store.transact(() => write(store, 10));
+  const keys = Array.from(store.range(kind, '', undefined), ({ key }) => key);
+  const snapshot = store.snapshot();
+  const scan = snapshot.scan(kind);
+  const statement = jest.spyOn(SqliteConnection.prototype, 'statement');
+  expect(scan.nextPage()?.map(({ key }) => key)).toEqual(keys);
+  expect(statement).toHaveBeenCalledTimes(1);
+  store.transact(() => write(store, 10));
+  statement.mockClear();
+  expect(scan.nextPage()).toBeUndefined();
+  expect(statement).not.toHaveBeenCalled();
+  statement.mockRestore();
+  snapshot.close();
   store.close();
 });

@@ -158,12 +158,11 @@ export class SqliteConnection implements PresentRows {
   }
 
   rowPages(kind: Kind, to: string | undefined, isLive: boolean): PageReader<ScannedRow> {
-    const size = this.#pages.sizeOfPages('rows');
-    return (from) => this.#pages.rows(kind, from, to, size, isLive);
+    return this.#pages.rowPages(kind, to, isLive);
   }
 
   keyPages(kind: Kind, to: string | undefined): PageReader<KeyRow> {
-    const size = this.#pages.sizeOfPages('keys');
+    const size = this.#pages.sizeOfKeyPages();
     return (from, limit) => this.#pages.keys(kind, from, to, size, limit);
   }
 

@@ -1,4 +1,5 @@
 import { expectSound, type StoredRow } from './checksum.ts';
+import type { PageReader } from '../snapshot.ts';
 import type { Statement } from './sql.ts';
 import type { Kind } from '../../../state/kinds.ts';
 import { PageSize } from '../../../state/scan-rows.ts';
@@ -33,19 +34,32 @@ export class SqlitePages {
     this.#rowsPerPage = rowsPerPage;
   }
 
-  /** For the pages of one scan. */
-  sizeOfPages(of: 'rows' | 'keys'): PageSize {
-    return new PageSize(of === 'rows' ? this.#rowsPerPage : keysPerRow * this.#rowsPerPage);
+  /** For the pages of one scan of keys. */
+  sizeOfKeyPages(): PageSize {
+    return new PageSize(keysPerRow * this.#rowsPerPage);
   }
 
-  /** The first rows of a range, about `pageBytesMax` at most, and at least one. `isLive`: without tombstones. */
-  rows(
+  /** Reads the pages of one snapshot's scan. After a page that has reached the end of the range, SQLite is not asked again. */
+  rowPages(kind: Kind, to: string | undefined, isLive: boolean): PageReader<ScannedRow> {
+    const size = new PageSize(this.#rowsPerPage);
+    let isAtEnd = false;
+    return (from) => {
+      if (isAtEnd) return [];
+      const asked = size.rows;
+      const { rows, found } = this.#rows(kind, from, to, size, isLive);
+      isAtEnd = found < asked && rows.length === found;
+      return rows;
+    };
+  }
+
+  /** The first rows of a range, about `pageBytesMax` at most, and at least one. `found` includes those that did not fit. */
+  #rows(
     kind: Kind,
     from: string,
     to: string | undefined,
     pageSize: PageSize,
     isLive: boolean,
-  ): readonly ScannedRow[] {
+  ): { readonly rows: readonly ScannedRow[]; readonly found: number } {
     const [keys, ixs, numbers, values] = this.#page(
       "json_group_array(key), json_group_array(ix), '[' || group_concat(numbers) || ']', " +
         "CAST(group_concat(small, '') AS BLOB)",
@@ -58,11 +72,12 @@ export class SqlitePages {
       isLive,
     ) as [string, string, string | null, Uint8Array | null];
     const rows: ScannedRow[] = [];
-    if (numbers === null) return rows;
+    if (numbers === null) return { rows, found: 0 };
     const facts = JSON.parse(numbers) as number[];
     let passed = 0;
     for (let at = 0; at < facts.length; at += numbersPerRow) passed += Math.max(0, facts[at] as number);
-    pageSize.passed(facts.length / numbersPerRow, passed);
+    const found = facts.length / numbersPerRow;
+    pageSize.passed(found, passed);
     const secondaryKeys = JSON.parse(ixs) as (string | null)[];
     let at = 0;
     let bytes = 0;
@@ -71,7 +86,7 @@ export class SqlitePages {
       const size = facts[first] as number;
       let value: Uint8Array | null = null;
       if (size > smallBytesMax) {
-        if (bytes + size > pageBytesMax && rows.length > 0) return rows;
+        if (bytes + size > pageBytesMax && rows.length > 0) break;
         value = this.#value(kind, key);
       } else if (size >= 0) {
         value = (values ?? none).subarray(at, (at += size));
@@ -81,7 +96,7 @@ export class SqlitePages {
       expectSound(row);
       rows.push({ key, value, born: row.born, createIndex: row.createIndex, modifyIndex: row.modifyIndex });
     }
-    return rows;
+    return { rows, found };
   }
 
   /** The first keys of a range, tombstones included. */
