@@ -1,4 +1,11 @@
-import { createCipheriv, createDecipheriv, createHash, createHmac } from 'node:crypto';
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createSecretKey,
+  hash,
+  type KeyObject,
+} from 'node:crypto';
 import { Kind } from '../kinds.ts';
 import type { ReadView } from '../store.ts';
 
@@ -18,7 +25,7 @@ const authTagLength = 16;
 const nonce = new Uint8Array(12);
 
 export function digestOf(secret: string): string {
-  return createHash('sha256').update(secret).digest('base64url');
+  return hash('sha256', secret, 'base64url');
 }
 
 /** The digest of a secret as it is stored, sealed or not. */
@@ -72,6 +79,7 @@ export function sealingKeys(view: ReadView): readonly SealingKey[] {
   return rows.flatMap(({ key, value }) => (value === null ? [] : { id: key, bytes: value }));
 }
 
-function keyFor(key: Uint8Array, digest: string): Uint8Array {
-  return createHmac('sha256', key).update(digest).digest();
+/** Node takes several times as long to start a cipher with plain bytes as with a `KeyObject`. */
+function keyFor(key: Uint8Array, digest: string): KeyObject {
+  return createSecretKey(createHmac('sha256', createSecretKey(key)).update(digest).digest());
 }
