@@ -45,6 +45,7 @@ import {
   type Selection,
 } from './selection.ts';
 import { finderOf, type Lookup } from './instances.ts';
+import { listedNodes } from './listed.ts';
 import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
 import { Visible } from '../../acl/rights.ts';
@@ -74,11 +75,9 @@ function nodesRoute(request: ApiRequest, context: RouteContext): RouteResult {
     dependencies.add(topic.nodes);
     const index = tableIndex(view, Kind.node);
     const visible = new Visible(caller);
-    const rows = eachLive(view.scanLive(Kind.node), (row) => {
-      const node = nodeValue(row);
-      if (!matchesMeta(selection, node.meta) || !visible.sees('node', node.node)) return undefined;
-      return { node: node.node, json: renderNode(node, datacenter, row) };
-    });
+    const rows = each(yield* listedNodes(view, datacenter), (node) =>
+      node && matchesMeta(selection, node.meta) && visible.sees('node', node.node) ? node : undefined,
+    );
     yield* listOf(selected(view, dependencies, selection, rows));
     return { index, ...visible.headers };
   });

@@ -36,7 +36,7 @@ import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
 import { lacks, Visible } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
-import { scanChecks } from './whole-catalog.ts';
+import { listedChecks } from './listed.ts';
 
 // Reads of checks wake also when a service is registered with other values, as in Consul. Clients such as fabio wait for
 // the checks alone, and then ask for the addresses and ports of the services.
@@ -98,13 +98,13 @@ function stateRoute(request: ApiRequest, context: RouteContext): RouteResult {
     index.raise(tableIndex(view, Kind.service, Kind.check, Kind.memberHealth));
     const visible = new Visible(request.caller);
     const onNode = nodeMatcher(view, dependencies, index, selection);
-    const rows = eachLive(scanChecks(view, state), (row) => {
-      const check = checkValue(row);
+    const rows = each(yield* listedChecks(view, state), (check) => {
       const isShown =
+        check !== undefined &&
         (state === undefined || check.status === state) &&
         onNode(check.node) &&
         visible.seesCheck(check.serviceName, check.node);
-      return isShown ? { node: check.node, json: renderCheck(check, row) } : undefined;
+      return isShown ? check : undefined;
     });
     yield* listOf(selected(view, dependencies, selection, rows));
     return { index: index.orTableIndex(view, Kind.check), ...visible.headers };

@@ -1,5 +1,5 @@
 import type { Steps } from '../../../src/kernel/steps.ts';
-import { mergedChecks, nonPassingChecks } from '../../../src/state/catalog/reads.ts';
+import { mergedChecks } from '../../../src/state/catalog/reads.ts';
 import { nodeValue } from '../../../src/state/catalog/catalog.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { ScannedRow, Snapshot } from '../../../src/state/store.ts';
@@ -35,12 +35,7 @@ export function* grouped(
   return groups;
 }
 
-/**
- * All check rows, or at least those of a status, ordered by node and id. The serfHealth that membership gives a gateway replaces a
- * registered one.
- */
-export function scanChecks(view: Snapshot, status?: string): Iterable<ScannedRow> {
-  const registered =
-    status === undefined || status === 'passing' ? view.scanLive(Kind.check) : nonPassingChecks(view);
-  return mergedChecks(registered, view.scan(Kind.memberHealth));
+/** All check rows, ordered by node and id. The serfHealth that membership gives a gateway replaces a registered one. */
+export function scanChecks(view: Snapshot): Iterable<ScannedRow> {
+  return mergedChecks(view.scanLive(Kind.check), view.scan(Kind.memberHealth));
 }

@@ -220,7 +220,7 @@ function withMember(rows: Iterable<Row>, member: Row | undefined): Iterable<Row>
  * Merges two lists that are ordered by key. Where both have a live row, that of `ofMembers` counts. The other one is
  * shown as deleted and not left out, so that the answer's index does not fall.
  */
-export function* mergedChecks<T extends ScannedRow>(
+export function* mergedChecks<T extends { readonly key: string; readonly value: object | null }>(
   registered: Iterable<T>,
   ofMembers: Iterable<T>,
 ): Iterable<T> {

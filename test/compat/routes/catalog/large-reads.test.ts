@@ -64,6 +64,9 @@ afterEach(() => void jest.restoreAllMocks());
 test.each([
   ['health/state/critical', 10],
   ['health/state/critical?node-meta=rack:n1', 10],
+  ['health/state/any', 10],
+  ['catalog/nodes', 10],
+  ['catalog/nodes?filter=Node==n1', 10],
   ['catalog/services', 10],
   ['catalog/services?node-meta=rack:n1', 10],
   ['internal/ui/services', 10],
@@ -93,6 +96,19 @@ test.each([
   expect(store.tableIndex(kind)).toBeGreaterThan(index);
   expect(await indexNow()).toBe(store.tableIndex(kind));
   expect(rowsRead()).toBeLessThan(10);
+});
+
+test('the list of all checks follows a check whose output becomes long, changes, and becomes short again', () => {
+  const outputs = (): unknown =>
+    (JSON.parse(String(answer('health/state/any').body)) as { CheckID: string; Output: string }[]).flatMap(
+      ({ CheckID, Output }) => (CheckID === 'talks' ? Output : []),
+    );
+  for (const Output of ['short', 'a'.repeat(2000), 'b'.repeat(2000), 'short again']) {
+    write('register', { Node: 'n3', SkipNodeUpdate: true, Check: { Name: 'talks', Output } });
+    expect(outputs()).toEqual([Output]);
+  }
+  write('deregister', { Node: 'n3', CheckID: 'talks' });
+  expect(outputs()).toEqual([]);
 });
 
 test('an unchanged instance of a large service shows a check that is added, changed and removed', () => {
