@@ -64,6 +64,8 @@ interface Watch {
   readonly turn: Turn;
   readonly waiters: Set<Waiter>;
   poll: Poll | undefined;
+  /** The longest wait of its next query. */
+  waitMsMax: number;
 }
 
 /** A response that arrives this soon after a client's request may have left Consul before that request. Guess. */
@@ -82,6 +84,8 @@ const waitMsMin = 10;
  * The longest query. Some versions of Consul cut responses after 30 s, and wait up to a sixteenth longer than they are asked to.
  */
 const waitMsMax = 25_000;
+/** Among so many watches, the first queries of new ones differ in length. A crowd that came together would repeat them together. */
+const crowd = 100;
 
 /**
  * Clients that ask Consul the same blocking query with the same token share one query there. With more watches than
@@ -149,7 +153,16 @@ export class SharedWaits {
     const turn = turnOf({ ...request, blocksMs: undefined }, gateway.datacenter);
     let watch = this.#watches.get(key);
     if (watch === undefined) {
-      watch = { key, question, turn, waiters: new Set(), poll: undefined };
+      const { size } = this.#watches;
+      const share = size < crowd ? 1 : 1 - (0.8 * (size % crowd)) / crowd;
+      watch = {
+        key,
+        question,
+        turn,
+        waiters: new Set(),
+        poll: undefined,
+        waitMsMax: Math.round(share * waitMsMax),
+      };
       this.#watches.set(key, watch);
     }
     const joined = watch;
@@ -295,7 +308,8 @@ export class SharedWaits {
       this.#queue.size > 0 &&
       (isAbroad ? this.wanted : this.#watches.size) > this.#places &&
       !this.#queue.keepsPlace(watch, this.#places);
-    const wantedMs = Math.min(waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
+    const wantedMs = Math.min(watch.waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
+    watch.waitMsMax = waitMsMax;
     const isShort = crowded || (this.#isStrict && (isAbroad ? 4 : 2) * (this.#taken + 1) > this.#places);
     const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#turnMs())) : wantedMs;
     const control = new AbortController();

@@ -72,6 +72,20 @@ test('clients with another token, query or encoding do not share a request', asy
   await until(() => source.waiting === 0);
 });
 
+test('the queries of a crowd that came together end at different times', async () => {
+  await open(400);
+  const index = source.set('a', 'one');
+  await get('/v1/kv/a');
+  const gone = new AbortController();
+  const watch = (at: number): Promise<Got> =>
+    get(`/v1/kv/a?index=${index}&wait=5m&token=t${at}`, { signal: gone.signal });
+  const ended = Promise.allSettled(many(150).map(watch));
+  await until(() => source.waiting === 150);
+  expect(new Set(source.seen.flatMap(({ url }) => /wait=\w+/.exec(url) ?? [])).size).toBe(50);
+  gone.abort();
+  await ended;
+});
+
 test('the other clients go on waiting when one goes away', async () => {
   await open();
   const index = source.set('a', 'one');
