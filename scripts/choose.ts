@@ -24,6 +24,7 @@ const programs: Readonly<Record<string, Readonly<Record<string, string>>>> = {
     '': 'bench/run.ts',
     deployed: 'bench/deployed.ts',
     agents: 'bench/agents.ts',
+    breadth: 'bench/breadth/run.ts',
     growth: 'bench/growth/run.ts',
     large: 'bench/large/run.ts',
     migration: 'bench/migration/run.ts',
