@@ -65,7 +65,8 @@ try {
     const chosen = Object.entries(operations).filter(([name]) => new RegExp(values.only).test(name));
     if (chosen.length === 0) continue;
     if (operations === onLargeSite) await Promise.all(sites.map((site) => site.grow()));
-    await sleep(2000);
+    // Right after their start or growth, servers are not idle.
+    await sleep(10_000);
     for (const side of [own, consul]) {
       const { cpuMs, ms } = await measured(side.site, () => sleep(3000));
       side.idle = cpuMs / ms;
