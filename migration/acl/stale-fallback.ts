@@ -7,8 +7,8 @@ import { flat } from '../../src/kernel/flat-text.ts';
 
 type Answer = SourceAnswer | NoAnswer;
 
-/** How long the leader is asked alone. */
-const leaderMs = 500;
+/** How long the leader is asked alone, and how often that is extended while it decides other requests. */
+const [leaderMs, extensionsMax] = [500, 5];
 /** Enough for as many tokens and policies as `TokenCache` holds. */
 const [versionsBytesMax, versionBytes] = [20 * 1024 * 1024, 200];
 
@@ -43,6 +43,8 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
   readonly #changedAt = new LRUCache<string, number>({ maxSize: versionsBytesMax });
   /** Orders requests and changes. */
   #ticks = 0;
+  /** How many requests the leader has decided. */
+  #decisions = 0;
   /** As the last stale response has said. */
   #isLeaderless = false;
 
@@ -63,7 +65,7 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
 
   async ask(question: ConsulQuestion): Promise<Answer> {
     const ofLeader = this.#isLeaderless ? undefined : this.#askLeader(question);
-    const early = ofLeader && (await Promise.race([ofLeader, delay(leaderMs, undefined, { ref: false })]));
+    const early = ofLeader && (await this.#whileLeaderResponds(ofLeader));
     // A Consul that cannot be reached has no copy to offer either.
     if (early !== undefined && (early.kind !== 'answer' || isDecided(early))) return early;
     const ofCopy = this.#askCopy(question);
@@ -72,6 +74,15 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
     if (answer === undefined) return ofLeader ?? this.#askLeader(question);
     if (isOfAcl(question)) void ofLeader?.then((late) => this.#compare(answer, late));
     return answer;
+  }
+
+  /** A leader that responds to others is only busy, as with a crowd of new clients. A second request would add to its load. */
+  async #whileLeaderResponds(ofLeader: Promise<Answer>): Promise<Answer | undefined> {
+    for (let left = extensionsMax; ; left--) {
+      const before = this.#decisions;
+      const answer = await Promise.race([ofLeader, delay(leaderMs, undefined, { ref: false })]);
+      if (answer !== undefined || left === 0 || this.#decisions === before) return answer;
+    }
   }
 
   #compare(counted: SourceAnswer, ofLeader: Answer): void {
@@ -85,6 +96,7 @@ export class StaleFallback implements Pick<Consul, 'ask' | 'token'> {
     const answer = await this.#consul.ask(question);
     if (!isDecided(answer) || !isOfAcl(question)) return answer;
     this.#isLeaderless = false;
+    this.#decisions += 1;
     const key = keyOf(question);
     const known = this.#known.get(key) ?? unknown;
     // A token can be created again, so the leader may lower the version. A response that was overtaken may not.

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, expect, test } from '@jest/globals';
 import { aclOfSource } from '../../../migration/acl/acl-origin.ts';
 import { StaleFallback } from '../../../migration/acl/stale-fallback.ts';
@@ -69,4 +70,18 @@ test.each([
   const question = { method: 'GET', path: '/v1/acl/token/self', token: 'secret' } as const;
   await consul.ask(question);
   expect(await consul.ask(question)).toMatchObject({ status });
+});
+
+test('a crowd that waits for a busy leader looks each token up once', async () => {
+  const paths: string[] = [];
+  let queue: Promise<unknown> = Promise.resolve();
+  const ask = ({ path }: { readonly path: string }): Promise<SourceAnswer> => {
+    paths.push(path);
+    return (queue = queue.then(() => delay(50))).then(() => response(200, 7));
+  };
+  const consul = new StaleFallback({ token: '', ask }, 0);
+  const lookUp = (_: unknown, at: number): Promise<unknown> =>
+    consul.ask({ method: 'GET', path: '/v1/acl/token/self', token: `secret-${at}` });
+  await Promise.all(Array.from({ length: 15 }, lookUp));
+  expect(paths).toHaveLength(15);
 });
