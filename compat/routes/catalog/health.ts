@@ -18,7 +18,7 @@ import { checkServiceNodeShape, healthCheckShape } from '../../filter/endpoint-s
 import { renderCheck, renderNode, renderHealthService } from '../../wire/catalog-json.ts';
 import { parseGoBool } from '../../wire/go-numbers.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
-import { collected, each, eachLive, readInSteps } from '../../wire/stepped-answer.ts';
+import { collected, each, readInSteps } from '../../wire/stepped-answer.ts';
 import { meshRoute } from './catalog.ts';
 import {
   catalogRead,

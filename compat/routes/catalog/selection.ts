@@ -120,6 +120,8 @@ export function nodeMatcher(
 export interface Rendered {
   readonly node: string;
   readonly json: string;
+  /** The JSON as a filter reads it. A row that is kept in memory is parsed only for its first filter. */
+  parsed?: unknown;
 }
 
 /** Applies the filter, and sorts by distance if that was asked for. Undefined stands for a step without a row. */
@@ -129,7 +131,9 @@ export function* selected<T extends Rendered>(
   { keep, near }: Selection,
   rows: Iterable<T | undefined>,
 ): Iterable<T | undefined> {
-  const kept = each(rows, (row) => (row && keep?.(JSON.parse(row.json)) !== false ? row : undefined));
+  const kept = each(rows, (row) =>
+    row && keep?.((row.parsed ??= JSON.parse(row.json))) !== false ? row : undefined,
+  );
   // A new coordinate does not change the index, so it wakes nobody. But a kept result must be dropped then.
   if (near !== '') dependencies.add(topic.coordinates);
   const distanceOf = near === '' ? undefined : distancesFrom(view, near);

@@ -3,7 +3,7 @@ import { compareUtf8 } from '../../kernel/utf8-order.ts';
 import { checkValue, getNode, keysOfNode, livePartsOfNode, nodeValue, serviceValue } from './catalog.ts';
 import type { Dependencies } from '../topics.ts';
 import { Kind } from '../kinds.ts';
-import type { NodePart, Row, RowView, ScannedRow, Snapshot } from '../store.ts';
+import type { NodePart, Row, RowView, Snapshot } from '../store.ts';
 import { topic } from '../topics.ts';
 import { catalogKey } from './key.ts';
 import {

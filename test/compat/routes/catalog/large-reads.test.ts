@@ -98,6 +98,18 @@ test.each([
   expect(rowsRead()).toBeLessThan(10);
 });
 
+test.each([
+  ['catalog/nodes', 'Node'],
+  ['health/state/any', 'Node'],
+  ['health/service/web', 'Node.Node'],
+])('a further filter on %s parses only the rows that have changed', (path, field) => {
+  answer(`${path}?filter=${field}==n1`);
+  const mark = register('n2');
+  const parse = jest.spyOn(JSON, 'parse');
+  expect(String(answer(`${path}?filter=${field}==n2`).body)).toContain(mark);
+  expect(parse.mock.calls.length).toBeLessThan(20);
+});
+
 test('the list of all checks follows a check whose output becomes long, changes, and becomes short again', () => {
   const outputs = (): unknown =>
     (JSON.parse(String(answer('health/state/any').body)) as { CheckID: string; Output: string }[]).flatMap(
