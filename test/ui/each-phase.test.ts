@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import type { Browser, Page } from 'playwright-core';
 import type { StepReport } from '../../migration/steps/step-coordinator.ts';
+import { must } from '../../src/kernel/assert.ts';
 import { phases, type Phase } from '../../src/state/migration/phases.ts';
 import { describeBrowser, startBrowser } from '../support/browser.ts';
 import { FleetClient } from '../support/fleet-client.ts';
@@ -21,6 +22,7 @@ describeBrowser('the pages while one of two federated datacenters is migrated', 
   let browser: Browser;
   let page: Page;
   let url = '';
+  let reached = 0;
 
   const button = (name: string) => page.getByRole('button', { name, exact: true });
   const clientOf = (address: string, token = root): FleetClient => {
@@ -90,7 +92,7 @@ describeBrowser('the pages while one of two federated datacenters is migrated', 
 
   describe.each(phases)('in %s', (phase) => {
     beforeAll(async () => {
-      if (phase !== 'passthrough') await step(phase);
+      while (reached < phases.indexOf(phase)) await step(must(phases[++reached]));
     });
 
     test.each(['dc1', 'dc2'])(
