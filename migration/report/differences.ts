@@ -1,4 +1,4 @@
-import { isOwnMachine } from '../../compat/incident/own-machine.ts';
+import { isOwnMachine } from '../../compat/wire/own-machine.ts';
 import type { EvidencePart, LastingDifference, Mark } from './evidence/snapshot.ts';
 import { isSameRule } from './evidence/window.ts';
 import { groupBy, sumOf } from './counts.ts';

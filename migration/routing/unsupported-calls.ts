@@ -1,5 +1,5 @@
 import { clientHost, hostName } from '../../compat/incident/client-host.ts';
-import { isOwnMachine } from '../../compat/incident/own-machine.ts';
+import { isOwnMachine } from '../../compat/wire/own-machine.ts';
 import { isUnserved } from '../../compat/routes/route.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { nodeHeader } from '../../compat/wire/http.ts';

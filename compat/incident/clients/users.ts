@@ -3,7 +3,7 @@ import type { Caller } from '../../acl/access-control.ts';
 import type { Replies } from '../all-gateways.ts';
 import type { UsersBody } from '../bodies.ts';
 import { hostName, isNodeName } from '../client-host.ts';
-import { isOwnMachine } from '../own-machine.ts';
+import { isOwnMachine } from '../../wire/own-machine.ts';
 import type { ClientCounts } from './client-counts.ts';
 import type { Used } from './used.ts';
 

@@ -19,7 +19,7 @@ import {
 } from './subject-model.ts';
 import { SubjectTable, type KnownSubject } from './subject-table.ts';
 import { hostName } from '../../../compat/incident/client-host.ts';
-import { isOwnMachine } from '../../../compat/incident/own-machine.ts';
+import { isOwnMachine } from '../../../compat/wire/own-machine.ts';
 
 const waitingMax = 20_000;
 
