@@ -68,15 +68,19 @@ export class Observer {
     this.#inspections.push(inspect);
   }
 
-  /** Adds a check of the healed fleet, which returns its problem. */
+  /** Adds a check that the healed fleet must pass sooner or later. It returns its problem. */
   atEnd(check: () => string | false): void {
     this.#lastChecks.push(check);
   }
 
-  /** Makes the checks of `inspectAlso` and `atEnd`. */
+  /** The problem of the first check of `atEnd` that does not pass yet. */
+  difference(): string | undefined {
+    return this.#lastChecks.map((check) => check()).find((text) => text !== false);
+  }
+
+  /** Makes the checks of `inspectAlso` once more. */
   end(): void {
     for (const gateway of this.#fleet.up) for (const inspect of this.#inspections) inspect(gateway);
-    for (const text of this.#lastChecks.map((check) => check())) if (text !== false) this.problem(text);
   }
 
   /** Checks a gateway's notice. Only a gateway whose disk was replaced may find that it is older than its log. */

@@ -29,7 +29,11 @@ export function difference(fleet: Fleet): string | undefined {
     if (different !== undefined) return `${first.name} and ${gateway.name} differ: ${different}`;
   }
   return (
-    missing(fleet) ?? fleet.group.difference() ?? unreleasedLock(fleet, first) ?? fleet.migration.difference()
+    missing(fleet) ??
+    fleet.group.difference() ??
+    unreleasedLock(fleet, first) ??
+    fleet.migration.difference() ??
+    fleet.observer.difference()
   );
 }
 
