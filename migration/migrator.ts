@@ -26,6 +26,7 @@ import { watchConsulOff } from './fleet/consul-off.ts';
 import { openCatalogReverseReplication } from './reverse/catalog/catalog-reverse-replication.ts';
 import { openKeyReverseReplication } from './reverse/keys/key-reverse-replication.ts';
 import { openSessionPairs } from './locks/session-pairs.ts';
+import { FinalLocks } from './locks/final-locks.ts';
 import { StrandedLocks } from './locks/stranded-locks.ts';
 import { openConsulReplication } from './replication/consul-replication.ts';
 import { openBypass } from './report/bypass/bypass.ts';
@@ -236,6 +237,7 @@ export function openMigrator(
     ...(reading && { founding: openFounding(reading) }),
   };
 
+  const finalLocks = writing && new FinalLocks(writing);
   const rehearsals = new LastRehearsal(gateway);
   const cleanup = openRehearsalCleanup(context, rehearsals);
   const consulClients = openConsulClients(context, writing);
@@ -367,6 +369,7 @@ export function openMigrator(
       pause.start();
       for (const part of Object.values(named)) part.start();
       report.start();
+      finalLocks?.start();
       rehearsals.start();
       cleanup.start();
       events?.task.start();
@@ -378,6 +381,7 @@ export function openMigrator(
       await cleanup.stop();
       await consulClients.stop();
       rehearsals.stop();
+      await finalLocks?.stop();
       pause.stop();
       await report.stop();
       for (const part of Object.values(named).toReversed()) {

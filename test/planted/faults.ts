@@ -174,6 +174,24 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: [heldLocks, 'first taken after'],
   },
   {
+    name: 'held locks: a lock that is first taken in final has no keeper',
+    file: 'migration/locks/final-locks.ts',
+    change: ['if (key !== undefined) this.#committed(key);', ''],
+    caughtBy: [heldLocks, 'first taken in'],
+  },
+  {
+    name: 'held locks: back from final, its own earlier writes count as direct ones',
+    file: 'migration/reverse/keys/source-continuity.ts',
+    change: ["rule.history[0]?.phase !== 'final'", 'true'],
+    caughtBy: [heldLocks, 'first taken in'],
+  },
+  {
+    name: 'held locks: a lock that is released before the write pause of a rollback is free at Consul',
+    file: sourceLocks,
+    change: ['if (isFreed) this.#paused.add(key);', ''],
+    caughtBy: ['sim/many-locks', 'early return'],
+  },
+  {
     name: 'held locks: deleted keys stay at Consul without end',
     file: sourceLocks,
     change: ['if (isKept && !isLasting) this.#deleted.add(key);', ''],

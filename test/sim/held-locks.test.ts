@@ -7,6 +7,7 @@ import type { Method } from '../../compat/wire/http.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { entryAt } from './lib/leaders.ts';
 import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+import { Site } from './lib/site.ts';
 import { mostGates } from '../support/skips.ts';
 
 // Held locks cross every step. `npm run planted -- 'held locks'` removes each rule in turn, and one of these tests must fail.
@@ -128,6 +129,55 @@ test.each(['a new key', 'a key that Consul has', 'a contested key'])(
       expect([lock.acquireAtConsul(late), lock.isKept()]).toEqual([false, true]);
     }),
 );
+
+test('no client of Consul gets a lock that is first taken in `final`, and a rollback from there restores it', () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver, pass } = scene;
+    const { source } = fleet.migration;
+    const [lock, site] = [lockOf(scene), new Site(scene)];
+    const [ours, late, old] = [await lock.session(other), lock.sessionAtConsul(), `${prefix}old`];
+    // Another rule keeps the sessions at Consul.
+    await site.order('step', { prefix: '', phase: 'mirror', skip: mostGates, reason: 'a test' });
+    await cutOver();
+    await lock.through(other, 'PUT', `/v1/kv/${old}`, 'before');
+    await pass(1000);
+    await site.step('final');
+    for (const each of [key, old]) expect(await lock.acquire(other, ours, each)).toBe('true');
+    await pass(1000);
+    const atConsul = (): unknown => [key, old].map((each) => [source.get(each), source.holder(each)]);
+    const keeper = source.holder(key);
+    expect([lock.acquireAtConsul(late), lock.isKept()]).toEqual([false, true]);
+    expect(atConsul()).toEqual([
+      ['', keeper],
+      ['before', keeper],
+    ]);
+    await site.step('cutover');
+    await pass(3000);
+    await lock.rollBack();
+    expect(atConsul()).toEqual([
+      [ours, ours],
+      [ours, ours],
+    ]);
+  }));
+
+test('a lock from `final` waits for a lock-delay at Consul, and its key leaves there two minutes after its deletion', () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver, pass } = scene;
+    const lock = lockOf(scene);
+    await cutOver();
+    await new Site(scene).step('final');
+    await pass(60_000);
+    const earlier = lock.sessionAtConsul({ LockDelay: '2s', Behavior: 'delete' });
+    lock.acquireAtConsul(earlier);
+    lock.end(earlier);
+    expect(await lock.acquire(other, await lock.session(other))).toBe('true');
+    await pass(3000);
+    await lock.through(other, 'DELETE', `/v1/kv/${key}`);
+    await pass(110_000);
+    expect(lock.isKept()).toBe(true);
+    await pass(20_000);
+    expect(fleet.migration.source.get(key)).toBeNull();
+  }));
 
 test('a session that Consul ends in the write pause of a rollback costs no other lock, and at most a second attempt', () =>
   play(async (scene) => {
