@@ -122,6 +122,8 @@ async function makeStep(
     kind: 'kv',
     dryRun: false,
     reason: 'rehearsal',
+    // No client writes these keys, so the longest write pause costs nothing, and a busy site needs no flag for its rehearsal.
+    hold: '10s',
     // The write pause checks this gate again, unless it is named here. A real cutover has its own check.
     skip: [indexesGrow],
     without: [],

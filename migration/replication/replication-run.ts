@@ -171,7 +171,7 @@ export class ReplicationRun {
         comparison.whyWhole === undefined
           ? ''
           : `everything had to be compared, because ${comparison.whyWhole}`;
-      const slow = isPaused ? `${whole || 'Consul is slow'} (-hold 10s gives it longer)` : 'Consul is slow';
+      const slow = (isPaused && whole) || 'Consul is slow';
       return `${what} not compared in time: ${replication.parts.passProblem ?? slow}`;
     };
     const isWhole = await this.#within(waitMs, whyLate, (signal) =>

@@ -1,6 +1,11 @@
 import { plural } from '../../compat/text/format.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import type { MigrationKind, Phase, PhaseRule } from '../../src/state/migration/phases.ts';
+import {
+  rehearsalPrefix,
+  type MigrationKind,
+  type Phase,
+  type PhaseRule,
+} from '../../src/state/migration/phases.ts';
 import type { LogPosition, PauseReply } from '../calls/schemas.ts';
 import type { Cause } from '../ports/problem.ts';
 
@@ -135,7 +140,19 @@ const resetMs = 5000;
 /** No gateway restarts and accepts writes in less than this time, milliseconds. Guess, below the times that were observed. */
 const restartMs = 500;
 
+/** A step that fails after this share of its write pause has run out of time. Timers may fire a little early. */
+const lateShare = 0.95;
+
 class CalledOff extends Error {}
+
+/** Names only what the operator can still change. */
+function lateRemedy({ of, prefix, writePauseMsMax }: Move): string {
+  const later = 'when Consul and the gateways are less busy';
+  if (writePauseMsMax < pauseMsLimit)
+    return `Repeat the command with -hold ${pauseMsLimit / 1000}s, or ${later}`;
+  const canSplit = of === 'kv' && prefix !== rehearsalPrefix;
+  return `No write pause may be longer. Repeat the command ${later}${canSplit ? ', or for one smaller prefix at a time' : ''}`;
+}
 
 /** Moves the authority over a prefix, or leaves everything as it was and says why. Never rejects. */
 export async function moveAuthority(move: Move, actions: MoveActions): Promise<MoveOutcome> {
@@ -154,10 +171,7 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
   /** The time that is left of the write pause. Throws when none is left. */
   const leftMs = (): number => {
     const ms = move.writePauseMsMax - stepMs - pausedMs();
-    if (ms <= 0)
-      throw new CalledOff(
-        `not done within ${move.writePauseMsMax} ms: repeat it with a longer -hold, or split the prefix`,
-      );
+    if (ms <= 0) throw new CalledOff(`not done within ${move.writePauseMsMax} ms`);
     return ms;
   };
   const raiseTermKey = async (): Promise<void> => {
@@ -266,7 +280,9 @@ export async function moveAuthority(move: Move, actions: MoveActions): Promise<M
     enter('done');
     return result;
   } catch (error) {
-    const why = errorText(error);
+    const isLate =
+      !isInDoubt && pausedFromMs !== undefined && pausedMs() >= lateShare * move.writePauseMsMax - stepMs;
+    const why = `${errorText(error)}${isLate ? `. ${lateRemedy(move)}` : ''}`;
     // Any other error is that of a call to a gateway, or of its request to Consul.
     const cause: Cause = error instanceof CalledOff ? { kind: 'other', names: [] } : { kind: 'unanswered' };
     const outcome = { kind: 'called-off', at, why, cause, pausedMs: pausedMs() } as const;

@@ -268,7 +268,7 @@ export function openKeyReverseReplication(
       one.locks.restore(mayLoseLocks);
       await one.assertUnbroken();
       if (!(await drained(prefix, waitMs)) || running.get(prefix) !== one)
-        throw new Error('Consul did not get all locks in time: repeat the step with a longer -hold');
+        throw new Error('Consul did not get all locks in time');
       one.locks.assertRestored();
     },
     keepAuthority: (prefix) => running.get(prefix)?.locks.keep(),

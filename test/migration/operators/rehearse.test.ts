@@ -31,3 +31,18 @@ test("a rehearsal does not abort when the source's index passes the fleet's duri
     expect.stringContaining('Went well'),
   ]);
 });
+
+test("a rehearsal does not depend on the site's limit for write pauses, which `run -hold` may exceed", async () => {
+  const source = await startGateway();
+  started.push(source);
+  // No step fits into that time.
+  const gateway = await startGateway({
+    config: { migration: { source: source.url, limits: { hold: '100ms' } } },
+  });
+  started.push(gateway);
+  const [program, ...first] = gatewayCommand();
+  const migrate = (...args: string[]) =>
+    runCommand(program, [...first, 'migrate', ...args, `-http-addr=${gateway.url}`]);
+  expect(await migrate('run', 'app/', '-to=mirror')).toMatchObject({ code: 0 });
+  expect(await migrate('rehearse')).toMatchObject({ code: 0, stdout: expect.stringContaining('Went well') });
+});

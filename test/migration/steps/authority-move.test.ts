@@ -5,7 +5,7 @@ import {
   type MoveActions,
   type MoveOutcome,
 } from '../../../migration/steps/authority-move.ts';
-import type { Phase } from '../../../src/state/migration/phases.ts';
+import { rehearsalPrefix, type Phase } from '../../../src/state/migration/phases.ts';
 import { ruleOf } from '../../support/live-gateway.ts';
 import { chanceOf, FleetModel, names, type FleetModelOptions } from './model-fleet.ts';
 
@@ -140,6 +140,38 @@ describe('a move of authority', () => {
     expect(outcome).toMatchObject({ kind: 'called-off', why: expect.stringContaining(why) });
     expect([fleet.phase, names.filter((name) => fleet.isHeld(name))]).toEqual([phase, []]);
   });
+
+  test.each([
+    [2000, 'kv', 'app/', /\. Repeat the command with -hold 10s, or when/],
+    [10_000, 'kv', 'app/', /^(?!.*-hold).*less busy, or for one smaller prefix at a time$/],
+    [10_000, 'kv', rehearsalPrefix, /^(?!.*-hold).*less busy$/],
+    [10_000, 'catalog', '', /^(?!.*-hold).*less busy$/],
+  ] as const)(
+    'that outlasts %i ms advises only what can still be changed: %s %s',
+    async (ms, of, prefix, why) => {
+      const actions = fleetOf(quick).actions();
+      let lateMs = 0;
+      const outcome = await moveAuthority(
+        {
+          of,
+          prefix,
+          from: ruleOf(of, prefix, 'local-reads', { step: 5, term: 1 }),
+          to: 'cutover',
+          writePauseMsMax: ms,
+        },
+        {
+          ...actions,
+          monoMs: () => actions.monoMs() + lateMs,
+          compare: (waitMs, isPaused) => {
+            if (!isPaused) return actions.compare(waitMs, isPaused);
+            lateMs = waitMs;
+            return Promise.reject(new Error('the keys were not compared in time'));
+          },
+        },
+      );
+      expect(outcome).toMatchObject({ kind: 'called-off', why: expect.stringMatching(why) });
+    },
+  );
 
   test('is called off if clients would see indexes fall', async () => {
     const fleet = fleetOf(quick);
