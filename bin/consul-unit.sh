@@ -30,6 +30,7 @@ kept=/var/lib/grapevine-consul
 users=$kept/user.conf
 bound=/run/grapevine-bound-units
 no_restart=/run/systemd/system/consul.service.d/zz-grapevine-swap.conf
+first_start=/run/systemd/system/consul.service.d/zz-grapevine-undo.conf
 facts=/run/grapevine-consul-unit
 behind=grapevine-consul.service
 behind_file=/etc/systemd/system/$behind
@@ -68,7 +69,7 @@ unit_file() {
 
 # Prints files of units with one line for each setting, and with the name that the specifiers have in consul.service.
 flatten() {
-  for file; do [ "$file" = $no_restart ] || { cat "$file" && echo; }; done |
+  for file; do [ "$file" = $no_restart ] || [ "$file" = $first_start ] || { cat "$file" && echo; }; done |
     sed '/^[[:space:]]*[#;]/d' | sed -e :a -e '/\\$/{N;s/\\\n/ /;ba' -e '}' |
     sed 's/^[[:space:]]*//; s/^\([A-Za-z]*\) *= */\1=/; s/%%/\n/g; s/%[pPN]/consul/g; s/%n/consul.service/g; s/\n/%%/g'
 }
@@ -507,12 +508,14 @@ take_ports() {
   save_files || true
 }
 
+# return_ports [HCL]: that flag applies to this start only.
 return_ports() {
   # The stand-in ends first. As Consul's own unit, it would run that unit's ExecStop.
   stopped
   rm -f $behind_file
   sync "${behind_file%/*}"
   rm -f $behind_link
+  [ -z "$1" ] || printf '%s\n' '[Service]' ExecStart= "ExecStart=$(site_setting ExecStart) '-hcl=$1'" | replace $first_start 600
   systemctl daemon-reload
   systemctl kill --kill-who=main --signal=KILL $behind || true
   systemctl stop $behind || true
@@ -520,6 +523,46 @@ return_ports() {
   # The gateway closes the ports when it sees that Consul has ended.
   sleep 0.2
   start_dependents
+  [ -e $first_start ] || return 0
+  while [ "$(consul MainPID)" = 0 ] && consul Job | grep -q '^[1-9]'; do sleep 0.05; done
+  rm $first_start
+  systemctl daemon-reload
+}
+
+# For a start in the place of a running agent. A slow ExecStartPre would cost the machine its locks, so that start has none. What an
+# ExecStartPost has set up stays as it is.
+without_hooks() {
+  printf '%s\n' '[Service]' ExecStartPre= ExecStopPost=
+  if [ -e $completed ] || systemctl is-active --quiet $complete; then echo ExecStartPost=; fi
+}
+
+# The undo of a host has two steps, with the end of the light agent between them. This one makes consul.service Consul's own unit
+# again, while the light agent still serves.
+release_host() {
+  # The stand-in ends first. As Consul's own unit, it would run that unit's ExecStop.
+  stopped
+  while stand_in_runs; do sleep 0.02; done
+  if [ -e $prepared ]; then without_hooks | replace $first_start 644; fi
+  rm -f $swapped
+  systemctl daemon-reload
+  systemctl reset-failed consul.service 2>/dev/null || true
+}
+
+# The agent's unit stays enabled until Consul runs, so a boot always starts an agent.
+return_host() {
+  systemctl start consul.service || failed=true
+  rm -f $first_start
+  [ -n "${failed:-}" ] || { systemctl --quiet --no-reload enable consul.service && systemctl --quiet --no-reload disable $agent; }
+  systemctl daemon-reload
+  [ -z "${failed:-}" ] || exit 1
+  systemctl stop $agent
+  start_dependents
+}
+
+# After release_host, for an undo that has failed.
+keep_host() {
+  rm -f $first_start
+  if systemctl is-active --quiet $agent; then started; else systemctl start $agent; fi
 }
 
 has_systemd() { [ -d /run/systemd/system ]; }
@@ -536,14 +579,10 @@ check_finish() {
 
 stop_consul() { [ ! -e $behind_file ] || systemctl --quiet disable --now $behind; }
 
-# The agent ends without leaving, and starts again as consul.service. The job mode keeps units that require that one running. A slow
-# ExecStartPre would cost the machine its locks, so this start has none. What an ExecStartPost has set up stays as it is.
+# The agent ends without leaving, and starts again as consul.service. The job mode keeps units that require that one running.
 hand_over() {
   note_bound_units
-  {
-    printf '%s\n' '[Service]' ExecStartPre= ExecStopPost=
-    if [ -e $completed ] || systemctl is-active --quiet $complete; then echo ExecStartPost=; fi
-  } | replace $no_restart 644
+  without_hooks | replace $no_restart 644
   systemctl daemon-reload
   # Without the drop-in, the real Consul would start with its old data.
   consul ExecStart | grep -q 'grapevine swap' || return
@@ -582,8 +621,9 @@ finish() {
 }
 
 case "${1:-}" in
-  starting | started | reloading | stopped | left_out | share_own_file | check_server | return_ports | check_finish | stop_consul | finish | default_unit) "$1" ;;
-  take_ports) take_ports "$2" ;;
+  starting | started | reloading | stopped | left_out | share_own_file | check_server | check_finish | stop_consul | finish | default_unit) "$1" ;;
+  release_host | return_host | keep_host) "$1" ;;
+  take_ports | return_ports) "$1" "${2:-}" ;;
   /*) generate "${2:-$1}" ;;
   *) echo "$0 is run by Grapevine's units and by \"grapevine swap\", and has no step \"${1:-}\"" >&2 && exit 2 ;;
 esac

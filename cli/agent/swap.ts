@@ -45,7 +45,7 @@ export function registerSwap(program: Command): void {
     boolFlag('force', 'Go on although something is lost, such as a sidecar or a lock. Also for -undo.'),
     boolFlag(
       'undo',
-      "End the light agent, and write its registrations back for Consul's agent. On a server: give Consul its ports back.",
+      "End the light agent, write its registrations back, and under systemd start Consul's agent. On a server: give Consul its ports back.",
     ),
     textFlag(
       'timeout',
@@ -78,7 +78,7 @@ Examples:
   $ grapevine swap -config-dir=/etc/consul.d -gateway=https://10.0.0.1:8501 -undo
 
 Exit codes: 0 swapped already, undone, a dry run without objection, or stopped; 1 failed; 2 usage;
-3 refused, and Consul's agent keeps running.`,
+3 refused, and Consul's agent keeps running; 4 a server's ports were moved, and sessions have ended.`,
     )
     .action(async (flags: SwapFlags) => {
       process.exitCode = await exitCodeOf(async () => {

@@ -60,6 +60,8 @@ export interface LightAgent extends RunningAgent {
 
 /** Answers that are under way when a stop begins get this long. */
 const stopGraceMs = 1000;
+/** In an undo, Consul's agent starts only after that time, and the host's programs wait for it. */
+const handOverGraceMs = 100;
 
 export async function startLightAgent(
   options: GatewayOptions,
@@ -273,13 +275,15 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
         'this node was not removed, for lack of a gateway or of node:write. It turns critical until the agent starts again; ' +
           '`grapevine force-leave` removes it',
       );
-    const placeholderLeft = leaving && isAttaching ? placeholder.leave() : placeholder.release();
+    const { isHandingOver } = placeholder;
+    const placeholderLeft =
+      leaving && isAttaching && !isHandingOver ? placeholder.leave() : placeholder.release();
     onLeft();
     stopMetrics();
     await serving?.dns?.close();
     await local.stop();
     await lastRun.stop(leaving);
-    await serving?.http.close(stopGraceMs);
+    await serving?.http.close(isHandingOver ? handOverGraceMs : stopGraceMs);
     isStopped = true;
     live.close();
     client.close();

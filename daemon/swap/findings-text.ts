@@ -1,5 +1,6 @@
 import { terminalText } from '../../compat/text/format.ts';
 import { blocks, stops, type Finding } from '../../migration/swap/findings.ts';
+import { isInUnit } from '../../migration/swap/unit-arguments.ts';
 
 /** Consul's agent keeps running, so a service manager need not try again. */
 export const refusedCode = 3;
@@ -17,8 +18,17 @@ export function passes(findings: readonly Finding[], isForced: boolean): boolean
   for (const { level, text } of findings)
     for (const line of `${labels[level]}: ${text}`.split('\n')) console.error(terminalText(line));
   if (!stops(findings, isForced)) return true;
-  console.error(`Nothing was changed.${stops(findings, true) ? '' : ' To accept the losses, add -force.'}`);
+  console.error(
+    `Nothing was changed.${stops(findings, true) ? '' : ` To accept the losses, ${forceText()}.`}`,
+  );
   return false;
+}
+
+/** The operator cannot add a flag to "systemctl start". */
+function forceText(): string {
+  if (!isInUnit()) return 'add -force';
+  const flags = `${process.env['SWAP_FLAGS'] ?? ''} -force`.trim();
+  return `put SWAP_FLAGS="${flags}" into /etc/default/grapevine-agent on this machine`;
 }
 
 export function refusal(why: string): number {

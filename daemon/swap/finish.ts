@@ -25,11 +25,14 @@ import { done, passes, refusal, refusedCode } from './findings-text.ts';
 // `swap -finish`, the last step on a machine: from then on the site's own consul.service runs Grapevine, and Consul never starts.
 // bin/consul-unit.sh changes the units. This file decides whether the machine may take the step.
 
-/** The gateway notices within seconds that Consul is off. News of another datacenter's finish takes up to 10 s. */
+/** News of another datacenter's finish takes up to 10 s. */
 const noticeMsMax = 20_000;
 
 /** `config`: undefined on a machine without Consul's files, or that has taken the step. Returns the exit code. @throws StartupError */
-export async function finishMachine(config: AgentConfig | undefined, dryRun: boolean): Promise<number> {
+export async function finishMachine(
+  config: AgentConfig | undefined,
+  { dryRun = false, timeoutMs }: { readonly dryRun?: boolean; readonly timeoutMs: number },
+): Promise<number> {
   if (process.getuid?.() !== 0) return refusal("only root may change Consul's unit: use sudo");
   if (config === undefined && hasUnits() && !isUnitFinished())
     return refusal("this machine is swapped, and has no files in /etc/consul.d: pass Consul's -config-dir");
@@ -42,7 +45,7 @@ export async function finishMachine(config: AgentConfig | undefined, dryRun: boo
   if (dryRun) return done('consul.service can run Grapevine on this machine.');
   if (record?.read() !== undefined && hasUnits()) {
     await stopConsul();
-    if (!(await until(systemClock, () => record.read() === 'consul-off', noticeMsMax)))
+    if (!(await until(systemClock, () => record.read() === 'consul-off', timeoutMs)))
       throw new StartupError(
         'Consul is stopped, but the gateway has not noticed that: see "journalctl -u grapevine-agent", and repeat this command',
       );

@@ -9,6 +9,7 @@ import { ownSessionNames } from '../../migration/consul/rules/keeper.ts';
 import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
 import type { Api } from '../../compat/client/api.ts';
 import type { Place } from '../../migration/swap/server/client-ports.ts';
+import { hasUnits } from '../../migration/swap/server/consul-units.ts';
 import {
   hasSlowElections,
   quickMultiplier,
@@ -38,9 +39,9 @@ export async function leaderFindings(files: ServerFiles, place: Place): Promise<
   ].filter((each) => each !== false);
 }
 
-/** Behind its gateway, such a Consul has a short timeout for elections. Undefined: the election will be quick. */
+/** Behind its gateway, and after an undo under systemd, such a Consul has a short timeout for elections. Undefined: the election will be quick. */
 async function slowElectionText(files: ServerFiles, place: Place): Promise<string | undefined> {
-  if (!hasSlowElections(files.consul)) return undefined;
+  if (!hasSlowElections(files.consul) || (place === 'behind' && hasUnits())) return undefined;
   const { nodeName, bootstrap } = files.gateway;
   const slow =
     "Consul's leader cannot hand over before its restart, and the election can take so long that Vault and other clients give up their locks";

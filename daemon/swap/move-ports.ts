@@ -59,8 +59,9 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
         'no gateway has joined on this server: run "sudo systemctl start grapevine-agent" on every server first',
       );
     // The gateway may have completed an undo whose restart was made by hand.
-    if (options.dryRun !== true) await nameEndedSessions(files, 'front');
-    return done('Consul has the client ports of this server: there is nothing to undo.');
+    const code = options.dryRun === true ? 0 : await nameEndedSessions(files, 'front');
+    done('Consul has the client ports of this server: there is nothing to undo.');
+    return code;
   }
   if (!followsConsul(before))
     return undo
@@ -76,7 +77,8 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
-  const flag = await flagOf(files, place);
+  const quick = await quickElectionHcl(files, place);
+  const flag = behindFlag(files, quick);
   if (consul !== undefined && files.gateway.bootstrap) {
     const hosts = (await liveMembers(consul)).filter(({ role }) => role === 'node');
     if (!passes(rememberHosts(files.consul, hosts), force)) return refusedCode;
@@ -100,24 +102,32 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
     record.sessions = sessions.map(sessionText);
     await delay(2 * idleMs);
   }
-  if (hasUnits()) await restartConsul(undo ? undefined : flag);
+  if (hasUnits()) await restartConsul(goal, undo ? quick : flag);
   else if (place !== goal) return done(byHandText(files, flag, undo));
   const returns = !undo && hasUnits() && (place === 'front' || before !== 'swapped');
-  await untilMoved(files, goal, options.timeoutMs, returns).finally(async () =>
-    nameEndedSessions(files, await findConsul(files)),
-  );
-  return done(
+  let code = 0;
+  await untilMoved(files, goal, options.timeoutMs, returns).finally(async () => {
+    code = await nameEndedSessions(files, await findConsul(files));
+  });
+  done(
     undo
       ? undoneText
       : `${files.gateway.nodeName} is swapped. Consul listens behind the gateway, at ${urlOf(files.behind)}.`,
   );
+  return code;
 }
 
-/** Compares with the sessions from before Consul's restart. If Consul does not tell, a repetition of the command asks again. */
-async function nameEndedSessions(files: ServerFiles, place: Place | undefined): Promise<void> {
+/** The move is made, and sessions have ended or may have. Automation must not go on to the next server by itself. */
+const lossCode = 4;
+
+/**
+ * Compares with the sessions from before Consul's restart, and returns the exit code. If Consul does not tell, a repetition of the
+ * command asks again.
+ */
+async function nameEndedSessions(files: ServerFiles, place: Place | undefined): Promise<number> {
   const record = new SwapRecord(files.gateway);
   const before = record.sessions;
-  if (before.length === 0) return;
+  if (before.length === 0) return 0;
   let now: readonly NodeSession[] | undefined;
   if (place !== undefined)
     await lasting(async () => {
@@ -131,7 +141,9 @@ async function nameEndedSessions(files: ServerFiles, place: Place | undefined): 
     now === undefined
       ? `Consul does not tell whether these sessions have outlasted its restart: ${ended}`
       : `these sessions have ended during Consul's restart, and their locks were released: ${ended}. Check their programs before you go on`;
-  if (ended !== '') passes([note(text)], false);
+  if (ended === '') return 0;
+  passes([note(text)], false);
+  return lossCode;
 }
 
 const undoneText =
@@ -147,7 +159,7 @@ async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions):
     );
   if (!passes((await inspectUnits()).findings, false)) return refusedCode;
   if (dryRun) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
-  await restartConsul(await flagOf(files, undefined));
+  await restartConsul('behind', behindFlag(files, await quickElectionHcl(files, undefined)));
   return done(
     'The gateway takes the ports. Run "grapevine migrate finish" again: it says when to turn Consul off.',
   );
@@ -244,7 +256,7 @@ async function startsAt(files: ServerFiles, place: Place, timeoutMs: number): Pr
 async function returnPorts(files: ServerFiles, timeoutMs: number): Promise<string> {
   const record = new SwapRecord(files.gateway);
   record.write('to-consul');
-  await restartConsul(undefined);
+  await restartConsul('front', '');
   if (!(await startsAt(files, 'front', timeoutMs)))
     return 'It does not start with its own unit either: see "journalctl -u consul"';
   record.write('joined');
@@ -252,11 +264,14 @@ async function returnPorts(files: ServerFiles, timeoutMs: number): Promise<strin
 }
 
 /** A short timeout makes a busy Consul elect more often, so only one whose leader cannot hand over gets it. */
-async function flagOf(files: ServerFiles, place: Place | undefined): Promise<string> {
-  const hcl = behindHcl(files, consulFilesMax(files.consul));
+async function quickElectionHcl(files: ServerFiles, place: Place | undefined): Promise<string> {
   const isTooSlow =
     hasSlowElections(files.consul) && (await restartsAsLeader(files, apiOf(files, place ?? 'behind')));
-  return isTooSlow ? `${hcl} performance { raft_multiplier = ${quickMultiplier} }` : hcl;
+  return isTooSlow ? `performance { raft_multiplier = ${quickMultiplier} }` : '';
+}
+
+function behindFlag(files: ServerFiles, moreHcl: string): string {
+  return `${behindHcl(files, consulFilesMax(files.consul))} ${moreHcl}`.trimEnd();
 }
 
 function byHandText(files: ServerFiles, flag: string, isUndo: boolean): string {

@@ -27,7 +27,13 @@ import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
 import { recordArguments } from '../../migration/swap/unit-arguments.ts';
 import { userFindings } from '../../migration/swap/user.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
-import { finishedMarker, isUnitFinished, stayConsul } from '../../migration/swap/server/consul-units.ts';
+import {
+  canStartConsul,
+  finishedMarker,
+  isUnitFinished,
+  returnHost,
+  stayConsul,
+} from '../../migration/swap/server/consul-units.ts';
 import { setTimeout as delay } from 'node:timers/promises';
 import { ok } from '../../src/kernel/result.ts';
 
@@ -46,13 +52,14 @@ export interface SwapOptions extends TokenFlags {
 export async function runSwap(config: AgentConfig | undefined, options: SwapOptions): Promise<number> {
   try {
     if (config === undefined || options.finish === true)
-      return await (await import('./finish.ts')).finishMachine(config, options.dryRun === true);
+      return await (await import('./finish.ts')).finishMachine(config, options);
     // A light agent loads none of a gateway's code.
     if (config.server) return await (await import('./swap-server.ts')).swapServer(config, options);
     const ofServers = options.found === true ? '-found' : options.takePorts === true && '-take-ports';
     if (ofServers)
       throw new StartupError(`${ofServers} is for Consul's servers, and these files lack server = true`);
-    stayConsul();
+    // An undo runs no script, and needs root to start Consul's agent.
+    if (options.undo !== true) stayConsul();
     return await swap(config, options);
   } catch (error) {
     if (!(error instanceof StartupError)) throw error;
@@ -68,8 +75,11 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   const isListening = await agent.isListening();
   const isLight = isListening && (await agent.isGrapevine());
   let isConsulRunning = isListening && !isLight;
-  if (options.undo === true && isConsulRunning)
+  if (options.undo === true && isConsulRunning) {
+    // An earlier undo may have been interrupted after Consul's start.
+    if (!dryRun && canStartConsul()) await returnHost(() => Promise.resolve());
     return done("Consul's agent runs on this host: there is nothing to undo.");
+  }
   if (options.undo !== true && isLight)
     return done(`This host is swapped already: Grapevine listens at ${agent.address}.`);
   if (!passes(userFindings(given, join(given.dataDir ?? '', agentDatabaseFile)), isForced))
@@ -106,6 +116,8 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   if (options.undo === true) {
     if (!passes(await undoFindings(sides, isLight), isForced)) return 1;
     if (dryRun) return done('The swap can be undone.');
+    // A lost terminal must not leave the host without an agent.
+    process.on('SIGHUP', () => undefined);
     return interruptible(
       () => 'This host may have no agent: run "grapevine swap -undo" again.',
       () => wholeStep(async () => done((await undo(sides, isLight, timeoutMs)).join('\n'))),

@@ -1,16 +1,18 @@
 import { z } from 'zod';
+import type { JsonObject } from '../../compat/wire/go-json.ts';
 import { attachProblem, hasOwnName } from '../../src/state/catalog/attached-nodes.ts';
-import type { Phase } from '../../src/state/migration/phases.ts';
+import { authorityOf, rehearsalPrefix, type Phase } from '../../src/state/migration/phases.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
 import { missingEventRights, missingHostRights } from '../reverse/rights.ts';
 import { stringOf } from '../consul/read/decode.ts';
-import { readSessionNames } from '../consul/read/inventory.ts';
+import { readList, readSessionNames } from '../consul/read/inventory.ts';
 import { readApiSettings } from '../consul/read/read-settings.ts';
 import type { ApiSettings } from '../consul/rules/agent-settings.ts';
 import { readSourceNode } from '../consul/read/read-node.ts';
 import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import { nameAtConsul } from '../consul/rules/gateway-nodes.ts';
+import { checksOfSession, sessionChecksForm } from '../consul/rules/session-checks.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 
 // What `grapevine swap` asks about its host. The host's own token may not read it at Consul, so a gateway does.
@@ -48,12 +50,19 @@ export interface HostFacts {
       readonly nodeId: string;
       /** Why the gateways could not take that node over. */
       readonly problems: readonly string[];
+      /**
+       * For an undo: the names of the sessions on that node which depend on a check without a TTL. Left out: the gateways own keys,
+       * so no session would outlast an undo.
+       */
+      readonly probedSessions?: readonly string[] | undefined;
     };
   } | null;
 }
 
 /** Stands for permissions that Consul does not tell. The sessions that it has told must still stop a swap. */
 const unconfirmed = ["Consul's confirmation of its permissions (try again)"];
+
+const nameOf = (session: JsonObject): string => stringOf(session, 'Name');
 
 export async function readHostFacts(
   { gateway, phases, consul }: ConsulContext,
@@ -63,7 +72,7 @@ export async function readHostFacts(
     await Promise.all([
       readSourceNode(consul, node),
       readSourceNode(consul, hasOwnName(gateway.view, node) ? node : gatewayNodePrefix + node),
-      readSessionNames(consul, node),
+      readList(consul, `/v1/session/node/${encodeURIComponent(node)}`),
       readSessionNames(consul, nameAtConsul(gateway.view, node)),
       missingHostRights(consul, gatewayNodePrefix + node, services),
       missingHostRights(consul, node, services),
@@ -79,6 +88,14 @@ export async function readHostFacts(
     ...(missingToKeep ?? unconfirmed).map((rule) => `the migration token lacks ${rule}`),
     attachProblem(gateway.view, own),
   ].filter((problem) => problem !== undefined);
+  const probed = sessions.value.filter((session) =>
+    Object.values(checksOfSession(sessionChecksForm.parse(session)))
+      .flat()
+      .some((id: string) => id !== 'serfHealth' && agent.checks.get(id)?.raw['Type'] !== 'ttl'),
+  );
+  const ownsKeys = phases.rules.some(
+    ({ of, prefix, phase }) => of === 'kv' && prefix !== rehearsalPrefix && authorityOf(phase) === 'here',
+  );
   const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
     Object.fromEntries([...checks].map(([id, { raw }]) => [id, stringOf(raw, 'Status')]));
   return {
@@ -86,14 +103,14 @@ export async function readHostFacts(
     phase,
     consul: {
       isAgentAlive: statusOf(agent.checks)['serfHealth'] === 'passing',
-      sessions: sessions.value,
+      sessions: sessions.value.map(nameOf),
       ...(lightSessions.ok && { lightSessions: [...lightSessions.value, ...ownSessions] }),
       missingRights: missingRights ?? unconfirmed,
       services: [...shown.services.keys()],
       checks: statusOf(shown.checks),
       readsEvents: missingForEvents?.length === 0,
       settings,
-      keeping: { nodeId: own.id, problems },
+      keeping: { nodeId: own.id, problems, probedSessions: ownsKeys ? undefined : probed.map(nameOf) },
     },
   };
 }

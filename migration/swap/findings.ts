@@ -260,11 +260,21 @@ export function sessionFindings({ consul }: HostFacts, holders: readonly Holder[
   return endingSessions(consul?.sessions ?? [], holders, "Consul's agent", remedy);
 }
 
-/** The same for an undo. `facts`: undefined if the gateways do not tell, or migrate nothing. */
+/**
+ * The same for an undo. `facts`: undefined if the gateways do not tell, or migrate nothing. `handsOver`: Consul's agent takes the
+ * placeholder's membership, so Consul sees only a restart.
+ */
 export function lightSessionFindings(
   facts: HostFacts | undefined,
   holders: readonly Holder[],
+  handsOver = false,
 ): readonly Finding[] {
+  const probed = handsOver ? facts?.consul?.keeping.probedSessions : undefined;
+  if (probed !== undefined) {
+    const remedy =
+      "it depends on a check that is critical whenever Consul's agent starts. Make a switchover, and then undo the swap";
+    return endingSessions(probed, holders, 'the light agent', remedy);
+  }
   const atConsul = facts?.consul?.lightSessions;
   const names = [...(atConsul ?? []), ...holders.map(({ Name }) => Name)];
   if (atConsul === undefined && names.length === 0)

@@ -5,6 +5,7 @@ import type { HostFacts } from '../operators/host-facts.ts';
 import { findConsulProcess, supervisionOf, type ConsulProcess } from './consul-process.ts';
 import { blocks, type Finding, type Holder, loses, note, sessionFindings } from './findings.ts';
 import { outputOf, signal } from './processes.ts';
+import { sudoText } from './user.ts';
 import { isNewerThanTested, newestTested } from '../consul/rules/tested-versions.ts';
 import type { Self } from './running-agent.ts';
 
@@ -70,7 +71,7 @@ async function programProblems(
 ): Promise<readonly string[]> {
   // Not even -force runs another user's program.
   if (uid !== process.getuid?.() || !signal(pid, 0))
-    return [`Consul's agent runs as user ${uid}: run this command with "sudo -u '#${uid}'"`];
+    return [`Consul's agent runs as user ${uid}: run this command with "${sudoText(uid)}"`];
   const version = await outputOf(program, 'version');
   if (!version.ok) return [`${program} cannot be run: ${version.error}`];
   const [line = ''] = version.value.split('\n');

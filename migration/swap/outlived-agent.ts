@@ -3,6 +3,7 @@ import { findConsulProcess, supervisionOf } from './consul-process.ts';
 import { blocks, note, stops, type Finding } from './findings.ts';
 import { nodeToken, startFindings, type Sides } from './inspect.ts';
 import { signal } from './processes.ts';
+import { sudoText } from './user.ts';
 
 // An agent of Consul that starts after the migration, from an old image or on a host that was down. It finds no servers, so it has
 // no sessions, and with ACLs it cannot even be asked to leave. Its registrations are in its files, where the light agent reads them.
@@ -29,7 +30,7 @@ export async function endOutlivedAgent(sides: Sides, isDryRun: boolean): Promise
     isRestarted &&
       blocks(`Consul's agent has no servers, and must be stopped first: ${restarter} may start it again`),
     uid !== process.getuid?.() &&
-      blocks(`Consul's agent runs as user ${uid}: run this command with "sudo -u '#${uid}'"`),
+      blocks(`Consul's agent runs as user ${uid}: run this command with "${sudoText(uid)}"`),
   ].filter((each) => each !== false);
   if (isDryRun || stops(findings, false)) return findings;
   signal(pid, 'SIGKILL');

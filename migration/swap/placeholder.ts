@@ -41,6 +41,7 @@ const restarts = { firstMs: 200, ceilingMs: 10_000 };
 const leaveMsMax = 10_000;
 /** A file for each start of the light agent that has not got as far as its attachment. */
 const startMarks = [1, 2, 3, 4, 5].map((n) => `start-${n}`);
+const handOverMark = 'handing-over';
 const logBytesMax = 1024 * 1024;
 
 export class Placeholder {
@@ -129,7 +130,7 @@ export class Placeholder {
     if (!this.#isKept) return;
     this.assertOwner();
     this.#keepRunning();
-    for (const name of startMarks) rmSync(this.#file(name), { force: true });
+    for (const name of [...startMarks, handOverMark]) rmSync(this.#file(name), { force: true });
   }
 
   /** @throws StartupError if the host is kept, and this is not the user of Consul's files */
@@ -172,7 +173,7 @@ export class Placeholder {
     for (const name of leaves ? (['SIGINT', 'SIGKILL'] as const) : (['SIGKILL'] as const)) {
       left = left.filter((pid) => signal(pid, name));
       for (const dueMs = performance.now() + leaveMsMax; left.length > 0 && performance.now() < dueMs;) {
-        await delay(50);
+        await delay(10);
         left = left.filter((pid) => this.#isPlaceholder(pid));
       }
     }
@@ -184,11 +185,21 @@ export class Placeholder {
     this.#timer = undefined;
   }
 
-  /** Ends the placeholder, which leaves: Consul removes the node. */
+  /** Whether an undo is giving the membership to Consul's agent. The placeholder must not leave then, whichever process ends it. */
+  get isHandingOver(): boolean {
+    return existsSync(this.#file(handOverMark));
+  }
+
+  set isHandingOver(isSo: boolean) {
+    if (isSo) replaceFile(this.#file(handOverMark), '');
+    else rmSync(this.#file(handOverMark), { force: true });
+  }
+
+  /** Ends the placeholder. Unless it is handing over, it leaves, and Consul removes the node. */
   async leave(): Promise<void> {
     this.release();
     if (!existsSync(this.#directory)) return;
-    await this.#end(this.#running(), true);
+    await this.#end(this.#running(), !this.isHandingOver);
     // Its check leads a process group, which would stay for another second.
     for (const pid of processIds()) {
       const args = argumentsOf(pid);

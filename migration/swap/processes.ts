@@ -39,8 +39,17 @@ export function signal(pid: number, name: NodeJS.Signals | 0): boolean {
 
 /** Runs a program that ends at once, and returns its standard output. */
 export function outputOf(program: string, ...args: readonly string[]): Promise<Result<string, string>> {
+  return outputWithin(30_000, program, args);
+}
+
+/** As `outputOf`, with another time limit. 0 means none. */
+export function outputWithin(
+  timeout: number,
+  program: string,
+  args: readonly string[],
+): Promise<Result<string, string>> {
   return new Promise<Result<string, string>>((resolve) =>
-    execFile(program, args, { timeout: 30_000 }, (error, stdout, stderr) =>
+    execFile(program, args, { timeout }, (error, stdout, stderr) =>
       resolve(error ? err((stderr + stdout).trim().slice(0, 500) || error.message) : ok(stdout)),
     ),
   ).catch((error: unknown) => err(errorText(error)));

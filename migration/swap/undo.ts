@@ -15,11 +15,22 @@ import { writeConsulFiles, type Registrations } from './consul-files.ts';
 import { blocks, type Finding, joinFindings, lightSessionFindings, loses, note } from './findings.ts';
 import { nodeToken, type Sides } from './inspect.ts';
 import { Placeholder } from './placeholder.ts';
+import { canStartConsul, returnHost } from './server/consul-units.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 import { lastRunFile } from '../../compat/agent/last-run.ts';
 import { argumentsOf, openFiles, processIds, signal } from './processes.ts';
 
-const retryMs = 50;
+// An undo gives a host back to Consul's agent. Under systemd it mirrors a swap with -keep-node, so Consul sees only a restart of its
+// agent, and the host keeps its node, its sessions and its locks:
+//
+//   1. consul.service becomes Consul's own unit again. The light agent still serves.
+//   2. The light agent leaves the gateways, and ends. The placeholder keeps the membership.
+//   3. The registrations are written for Consul's agent.
+//   4. The placeholder is killed, and Consul's agent starts.
+//
+// Where the operator starts Consul's agent, that would take too long. So the placeholder leaves, which ends the sessions.
+
+const retryMs = 10;
 
 /** What speaks against giving the host back to Consul's agent. `isRunning`: the light agent runs, and would leave. */
 export async function undoFindings(
@@ -32,7 +43,11 @@ export async function undoFindings(
   const ofHost = [
     ...joinFindings(config),
     ...(isRunning
-      ? lightSessionFindings(facts.ok ? facts.value : undefined, await gateways.holders(agent.tokens))
+      ? lightSessionFindings(
+          facts.ok ? facts.value : undefined,
+          await gateways.holders(agent.tokens),
+          handsOver(config),
+        )
       : []),
   ];
   if (!facts.ok) return [...ofHost, note(`the phase of the catalog is not known: ${facts.error}`)];
@@ -41,20 +56,43 @@ export async function undoFindings(
     ? [
         ...ofHost,
         loses(
-          "the gateways own the catalog, and would not see Consul's agent: roll the catalog back to local-reads first",
+          'the gateways own the catalog, and would not see Consul\'s agent: run "grapevine migrate run -kind catalog -to local-reads" first',
         ),
       ]
     : ofHost;
 }
 
-/** Ends the light agent, and gives its registrations to Consul's. Returns lines for the operator. @throws StartupError */
+const handsOver = (config: AgentConfig): boolean => canStartConsul() && new Placeholder(config).isKept;
+
+/** Returns lines for the operator. @throws StartupError */
 export async function undo(sides: Sides, isRunning: boolean, timeoutMs: number): Promise<readonly string[]> {
-  const { config, tokens } = sides;
+  const { config } = sides;
+  const placeholder = new Placeholder(config);
   const database = join(config.dataDir ?? '', agentDatabaseFile);
-  if (!existsSync(database)) {
-    await new Placeholder(config).remove();
-    throw new StartupError(`there is nothing to undo: ${database} does not exist`);
+  const hasDatabase = existsSync(database);
+  if (!hasDatabase) await placeholder.remove();
+  if (!canStartConsul()) {
+    if (!hasDatabase) throw new StartupError(`there is nothing to undo: ${database} does not exist`);
+    const lines = await giveBack(sides, database, isRunning, timeoutMs);
+    return [...lines, "The swap is undone. Start Consul's agent now."];
   }
+  const lines = await returnHost(async () => {
+    // An earlier undo was interrupted, or Consul's agent did not start.
+    if (!hasDatabase) return [];
+    placeholder.isHandingOver = placeholder.isKept;
+    return giveBack(sides, database, isRunning, timeoutMs).finally(() => (placeholder.isHandingOver = false));
+  });
+  return [...lines, "The swap is undone, and Consul's agent runs."];
+}
+
+/** Ends the light agent, and gives its registrations to Consul's. */
+async function giveBack(
+  sides: Sides,
+  database: string,
+  isRunning: boolean,
+  timeoutMs: number,
+): Promise<readonly string[]> {
+  const { config, tokens } = sides;
   const hasLeft = isRunning && (await endLightAgent(sides, database));
   const lines: string[] = [];
   const store = await openStore(config, isRunning ? timeoutMs : 0, lines);
@@ -86,11 +124,7 @@ export async function undo(sides: Sides, isRunning: boolean, timeoutMs: number):
     lines.push(
       `If "grapevine members" still lists ${config.nodeName}, run "grapevine force-leave ${config.nodeName}".`,
     );
-  return [
-    ...lines,
-    "The swap is undone. Start Consul's agent now.",
-    'With systemd: systemctl disable --now grapevine-agent && systemctl enable --now consul',
-  ];
+  return lines;
 }
 
 /**

@@ -10,7 +10,7 @@ import { blocks, loses, type Finding } from './findings.ts';
  * `ownFile`: a file of an earlier swap, whose owner goes on as the agent's user.
  */
 export function userFindings({ dataDir = '', sources }: AgentConfig, ownFile: string): readonly Finding[] {
-  const own = process.getuid?.();
+  const own = process.geteuid?.();
   const swapper = ownerOf(ownFile);
   if (own === undefined || swapper === own) return [];
   // Consul writes no file node-id if its configuration has the ID.
@@ -21,9 +21,21 @@ export function userFindings({ dataDir = '', sources }: AgentConfig, ownFile: st
   if (owner === own || (owner === 0 && swapper !== undefined)) return [];
   return [
     (owner === 0 ? loses : blocks)(
-      `Consul's files belong to user ${owner}, and this command runs as user ${own}: run it with "sudo -u '#${owner}'"`,
+      `Consul's files belong to user ${owner}, and this command runs as user ${own}: run it with "${sudoText(owner)}"`,
     ),
   ];
+}
+
+/** The words to put before a command that needs another user, by default root. Plain `sudo` would drop the token and the address. */
+export function sudoText(uid?: number, env: NodeJS.ProcessEnv = process.env): string {
+  const names = Object.keys(env).filter(
+    (name) => /^(CONSUL|GRAPEVINE)_(HTTP_|CA|CLIENT_|TLS_)\w+$/.test(name) && env[name],
+  );
+  return [
+    'sudo',
+    ...(names.length === 0 ? [] : [`--preserve-env=${names.toSorted().join()}`]),
+    ...(uid === undefined ? [] : [`-u '#${uid}'`]),
+  ].join(' ');
 }
 
 /** Root does the work as a directory's owner, who must read what it writes, and could make root follow a link. */

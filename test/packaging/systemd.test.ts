@@ -272,15 +272,10 @@ function steps(): void {
     await expectHeld();
   });
 
-  test("the playbook's undo needs force for a lock, and brings back Consul's own unit, with what was registered meanwhile", async () => {
-    const [before, agent] = [await pidOf('database template'), await pidOf('grapevine-agent')];
-    const { code, stdout } = await host.command(playbook('--limit first -e undo=true'));
-    expect([code, stdout]).toEqual([
-      2,
-      expect.stringMatching(/Loss: session .*primary.* ends with the light agent/),
-    ]);
-    expect(await pidOf('grapevine-agent')).toBe(agent);
-    await host.run(playbook('--limit first -e undo=true -e force=true'));
+  test("the playbook's undo keeps a lock, and brings back Consul's own unit, with what was registered meanwhile", async () => {
+    const before = await pidOf('database template');
+    const expectHeld = await lock('undone');
+    await host.run(playbook('--limit first -e undo=true'));
     expect(await placeholders()).toBe('');
     expect(await pidOf('database template')).toBe(before);
     expect(await host.run('systemctl show -p ExecStart consul; systemctl is-enabled consul')).toMatch(
@@ -288,6 +283,7 @@ function steps(): void {
     );
     await host.run(`systemctl restart ${applications}`);
     await expectServed('consul', 'database', 'later');
+    await expectHeld();
   });
 
   test("a swap at boot, with the systemctl of RHEL 8, waits for Consul's agent, and after the finish a reboot does not start that again", async () => {

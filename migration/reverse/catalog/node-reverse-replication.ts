@@ -147,6 +147,8 @@ export class NodeReverseReplication {
     const wanted = host ?? (isChanged && changedNode(this.#view, name, isChanged));
     // The list of the fleet's nodes at Consul lacks one whose metadata a client has just replaced.
     if (host === undefined && this.#known.get(name) === 'new') await this.#entries.removeOwnName(name);
+    if (this.#known.get(name) === 'kept' && !isAttachedNode(this.#view, name))
+      await this.#entries.unmark(name);
     if (isCompared || wanted === undefined) this.#known.delete(name);
     if (wanted === undefined) {
       this.#entries.forgetNode(name);

@@ -124,6 +124,13 @@ export class SourceEntries {
     await this.tell({ ...entryOf(node, 'node', ''), text, isRemoval: true }, () => this.#consul.txn(text));
   }
 
+  /** For a kept host whose light agent has left. After an undo its node stays, and an old Consul agent may not remove the mark. */
+  async unmark(node: string): Promise<void> {
+    const found = await this.#readIfShown(node);
+    if (found?.node && isLiveAndMarked(found))
+      await this.#remove(stringOf(found.node.raw, 'Node'), 'check', gatewayHealthCheck);
+  }
+
   /** Sends the entries of a node that have changed. Returns whether Consul has taken all of them. */
   registerNode(wanted: WantedNode): Promise<boolean> {
     return isReadAtEveryWrite(wanted) ? this.#readAndWrite(wanted, false) : this.#send(wanted);

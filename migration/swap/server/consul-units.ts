@@ -4,7 +4,8 @@ import { dirname, join } from 'node:path';
 import { ok, type Result } from '../../../src/kernel/result.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { blocks, type Finding } from '../findings.ts';
-import { outputOf } from '../processes.ts';
+import type { Place } from './client-ports.ts';
+import { outputOf, outputWithin } from '../processes.ts';
 
 // The systemd units of a swapped machine. bin/consul-unit.sh changes them.
 
@@ -51,12 +52,13 @@ export function stayConsul(): void {
   process.setuid?.(uid);
 }
 
+/** It has no time limit. Ending the wait would not end the work of a unit, and systemd limits each start and stop itself. */
 function asRoot(program: string, ...args: readonly string[]): ReturnType<typeof outputOf> {
   const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];
   process.seteuid?.(0);
   process.setegid?.(0);
   try {
-    return outputOf(program, ...args);
+    return outputWithin(0, program, args);
   } finally {
     process.setegid?.(gid);
     process.seteuid?.(uid);
@@ -76,14 +78,40 @@ export async function inspectUnits(): Promise<{
     : { findings: [blocks(checked.error)], bound: [] };
 }
 
-/** Restarts Consul with the flag `-hcl`, or else by its own unit. */
-export async function restartConsul(hcl: string | undefined): Promise<void> {
-  const step = hcl === undefined ? ['return_ports'] : ['take_ports', hcl];
-  const ran = await inUnit(...step);
+/** Restarts a server's Consul at that place, with the flag `-hcl`. In front, `hcl` may be empty, and applies to this start only. */
+export async function restartConsul(place: Place, hcl: string): Promise<void> {
+  const ran = await inUnit(place === 'front' ? 'return_ports' : 'take_ports', hcl);
   if (!ran.ok)
     throw new StartupError(
       `Consul was not restarted: ${ran.error}. "journalctl -u grapevine-swap" says why. You can repeat this command`,
     );
+}
+
+/** Whether this command can start Consul's agent on a host, by consul.service. */
+export function canStartConsul(): boolean {
+  return process.getuid?.() === 0 && hasUnits();
+}
+
+/**
+ * Gives a host back to Consul's own unit. `endAgent` ends the light agent, and all slow work on the units is done before or after
+ * the time in which the host has no agent. @throws StartupError
+ */
+export async function returnHost<T>(endAgent: () => Promise<T>): Promise<T> {
+  const why = '"journalctl -u grapevine-swap -u consul" says why. Fix that, and repeat this command';
+  let result: T;
+  try {
+    const released = await inUnit('release_host');
+    if (!released.ok) throw new StartupError(`the units were not changed: ${released.error}. ${why}`);
+    result = await endAgent();
+  } catch (error) {
+    await inUnit('keep_host');
+    throw error;
+  }
+  // The host's programs wait, so this comes before the unit, which waits for that start.
+  await asRoot('systemctl', '--no-block', 'start', 'consul.service');
+  if (!(await inUnit('return_host')).ok)
+    throw new StartupError(`Consul's agent did not start, so this host has no agent: ${why}`);
+  return result;
 }
 
 export async function checkUnitForFinish(): Promise<readonly Finding[]> {

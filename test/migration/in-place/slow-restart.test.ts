@@ -31,7 +31,7 @@ describeRealConsul("a restart of Consul that outlasts its gossip's patience", ()
     await eventually(async () => !(await first.clients.holdsLock(second.api)));
     await first.restartConsul();
     expect(await first.swap('-take-ports')).toMatchObject({
-      code: 0,
+      code: 4,
       stderr: expect.stringMatching(/^Warning: these sessions have ended .*: "consul-eu-1" \(\w{8}\)\. /),
     });
     expect(await first.swap('-take-ports')).toMatchObject({ code: 0, stderr: '' });

@@ -158,6 +158,12 @@ describeRealConsul('swap -keep-node beside three servers of Consul with TLS, ACL
     expect(await atConsul.json(`/v1/session/info/${sessions.get('later')}`)).toMatchObject([
       { Node: 'web-1', NodeChecks: ['serfHealth'] },
     ]);
+    // After an undo, Consul's agent would restore the result of the service's check, which has a TTL.
+    expect(
+      await fleet.machine('eu-1').api.json('/v1/grapevine/migration/host', { node: 'web-1' }),
+    ).toMatchObject({
+      consul: { keeping: { probedSessions: [] } },
+    });
     expect(await web.client(consul.hostTokens.get('web-1')).json('/v1/session/node/web-1')).toHaveLength(4);
     await eventually(async () =>
       (await fleet.run(['migrate', 'status'])).includes('Hosts: 1 swapped, 0 left'),

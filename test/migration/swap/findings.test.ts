@@ -185,3 +185,18 @@ test.each([
     expect(lightSessionFindings(facts, holders).map(({ level }) => level)).toEqual(levels);
   },
 );
+
+test.each([
+  ['Consul owns the keys', [], []],
+  ['the session depends on a check that starts critical', ['s'], ['loses']],
+  ['the gateways own keys', undefined, ['loses']],
+])(
+  'an undo that hands the membership over keeps a lock only if that is safe: %s',
+  (_, probedSessions, levels) => {
+    const facts = factsOf('h', {
+      lightSessions: ['s'],
+      keeping: { nodeId: '', problems: [], probedSessions },
+    });
+    expect(lightSessionFindings(facts, [holder(1)], true).map(({ level }) => level)).toEqual(levels);
+  },
+);

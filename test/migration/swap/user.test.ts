@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
 import { loadAgentConfig } from '../../../compat/config/load-config.ts';
 import { noOptions } from '../../../compat/config/load-options.ts';
-import { asOwner, userFindings } from '../../../migration/swap/user.ts';
+import { asOwner, sudoText, userFindings } from '../../../migration/swap/user.ts';
 import { runCommand } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
-import { describeAsRoot } from '../../support/tools.ts';
+import { describeAsRoot, describeWithTool } from '../../support/tools.ts';
 
 const consulUser = 65_534;
 const top = mkdtempSync(join(tmpdir(), 'grapevine-user-'));
@@ -41,6 +41,25 @@ async function levelsAt(place: string): Promise<readonly string[]> {
   if (!loaded.ok) throw new Error(JSON.stringify(loaded.error));
   return userFindings(loaded.value, join(place, 'data/agent.db')).map(({ level }) => level);
 }
+
+describeAsRoot('a remedy that names sudo', () =>
+  describeWithTool('sudo', 'with real sudo', () => {
+    test.each([undefined, consulUser])(
+      'keeps the token and the CA for the user %s, and prints neither',
+      async (uid) => {
+        const env = { PATH: process.env['PATH'], CONSUL_HTTP_TOKEN: 'the-secret', CONSUL_CACERT: 'ca.pem' };
+        const tokenBy = async (sudo: string): Promise<string> =>
+          (await runCommand('sh', ['-c', `${sudo} printenv CONSUL_HTTP_TOKEN CONSUL_CACERT`], { env }))
+            .stdout;
+        expect(sudoText(uid, env)).not.toContain('the-secret');
+        expect([await tokenBy('sudo'), await tokenBy(sudoText(uid, env))]).toEqual([
+          '',
+          'the-secret\nca.pem\n',
+        ]);
+      },
+    );
+  }),
+);
 
 describeAsRoot('a swap by root', () => {
   const host = ['-gateway=http://127.0.0.1:1'];
