@@ -1,4 +1,5 @@
 # The rest is the same in every script. A script keeps no record of its progress: it asks the machines what is left to do.
+# The shell of macOS is bash 3.2, which cannot read a "case" inside a command substitution.
 
 set -euf
 umask 077
@@ -21,16 +22,82 @@ ask() {
 printable() { tr -d '\000-\010\013-\037\177'; }
 quoted() { printf "'%s'" "$(printf %s "$1" | sed "s/'/'\\\\''/g")"; }
 
-# on ADDRESS COMMAND: runs it there as root. Secrets travel on standard input, so the options override whatever in ssh's configuration
-# would echo that input (a terminal), give it to another program, drop it, or not wait for the command. OpenSSH before 8.7 lacks three
-# of the options. IgnoreUnknown replaces the user's own list, so it names everything.
-on() {
-  ssh -T -o 'IgnoreUnknown=*' -o StdinNull=no -o ForkAfterAuthentication=no -o SessionType=default -o RemoteCommand=none \
-    -o PermitLocalCommand=no -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 -- "$1" "sudo -n sh -c $(quoted "$2")"
+# Everything that reaches another machine goes through `on`. A banner, a shell's start-up files or ssh itself may print anything, so the
+# command's output stands between two marks:
+#
+#   You are on a production machine
+#   grapevine-123 begins
+#   state swapped
+#   grapevine-123 ends 0
+mark=grapevine-$$
+# By default, sshd drops logins once 10 are unfinished, and a jump host gets all of them.
+logins_max=8
+
+# between_marks: prints the command's output as it comes, and returns its exit code.
+between_marks() {
+  begun=false code=255
+  while IFS= read -r line; do
+    case $begun:$line in
+      false:*"$mark begins") begun=true ;;
+      true:*"$mark ends "*)
+        [ -z "${line%"$mark ends "*}" ] || say "${line%"$mark ends "*}"
+        begun=false code=${line##* }
+        ;;
+      true:*) say "$line" ;;
+    esac
+  done
+  return "$code"
 }
 
-# change ADDRESS COMMAND: as `on`. The command of an interrupted run may still be running, so this waits for it.
-change() { on "$1" "exec 9>/run/grapevine-script.lock && flock 9 || exit; $2"; }
+# log_in ADDRESS COMMAND [OPTION...]: secrets travel on standard input, so the options override whatever in ssh's configuration would
+# echo that input (a terminal), give it to another program, drop it, or not wait for the command. OpenSSH before 8.7 lacks three of the
+# options. IgnoreUnknown replaces the user's own list, so it names everything.
+log_in() {
+  target=$1 marked="echo $mark begins; echo $mark begins >&2; sudo -n sh -c $(quoted "$2"); echo $mark ends \$?; echo $mark ends >&2"
+  shift 2
+  ssh -T -o 'IgnoreUnknown=*' -o StdinNull=no -o ForkAfterAuthentication=no -o SessionType=default -o RemoteCommand=none \
+    -o PermitLocalCommand=no -o BatchMode=yes -o ConnectTimeout=10 -o ServerAliveInterval=15 ${1+"$@"} -- "$target" "sh -c $(quoted "$marked")"
+}
+
+# on ADDRESS COMMAND [INPUT...]: runs it there as root. INPUT is a command that prints its standard input. A login that was dropped is
+# repeated. If known_hosts lacks the address, the key that it has for the machine's name counts.
+on() (
+  address=$1 command=$2 said=$work/$1.ssh by_name=''
+  shift 2
+  [ $# -gt 0 ] || set -- true
+  name=$(awk -v at="$address" '$3 == at && $4 ~ /^[A-Za-z0-9][A-Za-z0-9._-]*$/ { print $4; exit }' "$work/machines")
+  for pause in 1 2 4 0; do
+    code=0
+    # shellcheck disable=SC2086
+    "$@" | log_in "$address" "$command" $by_name 2>"$said" | between_marks || code=$?
+    if grep -q "$mark begins\$" "$said"; then
+      sed -n "/$mark begins\$/,/$mark ends\$/p" "$said" | sed -e 1d -e "s/$mark ends\$//" -e '/^$/d' >&2
+      [ $code != 255 ] || grep -q "$mark ends\$" "$said" || say 'The connection was lost. The command may still be running.' >&2
+      exit $code
+    elif [ $code != 255 ]; then
+      exit $code
+    elif grep -q '^Host key verification failed' "$said"; then
+      ! grep -qE 'HAS CHANGED|REVOKED' "$said" || break
+      if [ -n "$name" ] && [ -z "$by_name" ]; then by_name="-o HostKeyAlias=$name -o StrictHostKeyChecking=yes" && continue; fi
+      say "ssh does not know the key of this machine. To check it and add it to known_hosts, run \"ssh $address true\"." >>"$said"
+      say 'To trust the first key of every machine, put "StrictHostKeyChecking accept-new" into ~/.ssh/config.' >>"$said"
+      break
+    elif grep -qE 'exchange_identification|banner exchange|^Connection (closed|reset) by' "$said" && ! grep -q 'open failed' "$said"; then
+      sleep $pause
+    else
+      break
+    fi
+  done
+  cat "$said" >&2
+  exit 255
+)
+
+# change ADDRESS COMMAND [INPUT...]: as `on`. A change is completed even if the script is interrupted, so the next one waits for it.
+change() {
+  changed=$1 locked="exec 2>&1 9>/run/grapevine-script.lock && flock 9 || exit; $2"
+  shift 2
+  on "$changed" "$locked" ${1+"$@"}
+}
 
 # The token travels on standard input, so it appears in no list of processes.
 token() { if [ -n "${CONSUL_HTTP_TOKEN_FILE:-}" ]; then head -n 1 "$CONSUL_HTTP_TOKEN_FILE"; else say "${CONSUL_HTTP_TOKEN:-}"; fi; }
@@ -39,15 +106,30 @@ with_token='{ read -r CONSUL_HTTP_TOKEN; export CONSUL_HTTP_TOKEN; }'
 # addresses ROLE DATACENTER
 addresses() { awk -v role="$1" -v dc="$2" '$1 == role && $2 == dc { print $3 }' "$work/machines"; }
 is_chosen() { awk -v dc="$1" '$2 == dc { found = 1 } END { exit !found }' "$work/machines"; }
-state_of() { sed -n 's/^state //p' "$work/$1.check" | head -n 1; }
-# hosts_not_in DATACENTER STATE
-hosts_not_in() { for host in $(addresses host "$1"); do [ "$(state_of "$host")" = "$2" ] || say "$host"; done; }
+# state_of ADDRESS: empty if Grapevine does not run there.
+state_of() { sed -n 's/^state //p' "$work/$1.check"; }
+# has ADDRESS FACT
+has() { grep -qx "$2" "$work/$1.check"; }
+# those ROLE DATACENTER TEST: the addresses for which that function succeeds.
+those() { for one in $(addresses "$1" "$2"); do ! "$3" "$one" || say "$one"; done; }
+is_running() { [ -n "$(state_of "$1")" ]; }
+is_unstarted() { ! is_running "$1"; }
+is_unfinished() { ! has "$1" 'state finished'; }
+is_in_use() { is_running "$1" || has "$1" enabled; }
+
+# Without a terminal, sshd sends no signal when the script is interrupted. So a watcher writes empty lines until that fails, and then
+# ends the command.
+watched='&
+command=$!
+(trap "" PIPE; while sleep 1 2>/dev/null; do echo >&2 || { kill $command; exit; }; done) >/dev/null &
+watcher=$!
+wait $command; code=$?; kill $watcher; exit $code'
 
 # at_server DATACENTER WORD...: the gateway's socket serves also before it has the client ports.
 at_server() {
   first=$(addresses server "$1" | head -n 1)
   shift
-  token | on "$first" "$with_token && CONSUL_HTTP_ADDR=unix:///var/lib/grapevine-agent/api.sock grapevine $*"
+  on "$first" "$with_token || exit; CONSUL_HTTP_ADDR=unix:///var/lib/grapevine-agent/api.sock grapevine $* $watched" token
 }
 
 # tell ADDRESS: prints what its last command has printed. Lines that another machine has printed too are left out.
@@ -59,19 +141,32 @@ tell() {
 # refused ADDRESS
 refused() { printable <"$work/$1.out" | sed "s/^/$1: /" >&2; }
 
-# at ADDRESS COMMAND: makes a change, or stops with the reason.
-at() {
-  say "$1"
-  if change "$1" "$2" >"$work/$1.out" 2>&1; then tell "$1"; else refused "$1" && stop "$1 has refused, or failed."; fi
+# name_force ADDRESS FLAG: "grapevine swap" advises -force for a loss, and no script has that flag.
+name_force() {
+  ! grep -q 'To accept the losses' "$work/$1.out" ||
+    say "This script accepts no loss. To accept it yourself, run \"ssh $1 sudo grapevine swap $2 -force\"."
 }
 
-# in_parallel FUNCTION ADDRESS...: calls it for each, and lists in $failed those for which it fails.
+# at ADDRESS COMMAND [INPUT...]: makes a change, or stops with the reason.
+at() {
+  say "$1"
+  if change "$@" >"$work/$1.out" 2>&1; then tell "$1"; else refused "$1" && stop "$1 has refused, or failed."; fi
+}
+# beside FILE: the path of a file of "migrate init".
+beside() { if [ -r "$files/$1" ]; then say "$files/$1"; else stop "cannot read $files/$1, which \"grapevine migrate init\" has written."; fi; }
+
+# in_parallel FUNCTION ADDRESS...: calls it for each, and lists in $failed those for which it fails. Ctrl-C does not reach jobs in the
+# background, so each looks whether the script still runs before it takes another machine.
 in_parallel() {
-  function=$1
+  action=$1 worker=0
   shift
-  for each; do
-    rm -f "$work/$each.ok"
-    { "$function" "$each" >"$work/$each.out" 2>&1 && : >"$work/$each.ok"; } </dev/null &
+  while [ $worker -lt $logins_max ] && [ $worker -lt $# ]; do
+    for each in $(printf '%s\n' "$@" | awk -v all=$logins_max -v own=$worker '(NR - 1) % all == own'); do
+      [ -d "$work" ] || break
+      rm -f "$work/$each.ok"
+      ! "$action" "$each" >"$work/$each.out" 2>&1 || [ ! -d "$work" ] || : >"$work/$each.ok"
+    done </dev/null &
+    worker=$((worker + 1))
   done
   wait
   failed=
@@ -83,6 +178,7 @@ in_batches() {
   datacenter=$1 action=$2 size=1
   shift 2
   total=$#
+  [ $# = 0 ] || note_sessions "$datacenter"
   while [ $# -gt 0 ]; do
     batch='' count=0
     while [ $# -gt 0 ] && [ $count -lt $size ]; do
@@ -93,8 +189,10 @@ in_batches() {
     # shellcheck disable=SC2086
     in_parallel "$action" $batch
     for each in $batch; do if [ -e "$work/$each.ok" ]; then tell "$each"; else refused "$each"; fi; done
-    [ -z "$failed" ] || stop "these hosts have refused, or failed:$failed"
-    check_status "$datacenter"
+    # shellcheck disable=SC2086
+    [ -z "$failed" ] || { name_losses "$datacenter" $batch || true; stop "these hosts have refused, or failed:$failed"; }
+    # shellcheck disable=SC2086
+    check_step "$datacenter" $batch
     size=$((size * 2))
     [ $size -le $((total / 10 + 2)) ] || size=$((total / 10 + 2))
     [ $size -le 50 ] || size=50
@@ -116,42 +214,100 @@ check_status() {
   ask "\"grapevine status\" in $1 has named a problem for a minute. Go on all the same?"
 }
 
+# note_sessions DATACENTER: to be called before the first change of a step.
+note_sessions() {
+  gateways "$1" script-facts sessions >"$work/sessions" 2>"$work/last" </dev/null ||
+    say "Warning: the gateways do not list the sessions, so this script cannot tell whether the next change ends one: $(printable <"$work/last")"
+}
+
+# name_losses DATACENTER [ADDRESS...]: fails if sessions have ended since the last look. Without addresses, those of all nodes count.
+name_losses() {
+  if ! soon gateways "$1" script-facts sessions; then
+    say "The gateways do not tell whether sessions have ended: $(printable <"$work/last")"
+    return 1
+  fi
+  shift
+  awk -v nodes=" ${*:-} " 'FILENAME == ARGV[1] { alive[$1] = 1; next }
+    !($1 in alive) && (nodes == "  " || index(nodes, " " $2 " ")) { sub(/^[^ ]* [^ ]* /, "  "); print }' "$work/last" "$work/sessions" >"$work/ended"
+  mv "$work/last" "$work/sessions"
+  [ -s "$work/ended" ] || return 0
+  say 'These sessions have ended during this change, and their locks were released. A program may also have ended its session itself:'
+  printable <"$work/ended"
+  return 1
+}
+loss_question='Check the programs of these sessions. The next change may do the same to other clients. Go on?'
+
+# check_step DATACENTER [ADDRESS...]: to be called after each change.
+check_step() {
+  check_status "$1"
+  name_losses "$@" || { ask "$loss_question" && note_sessions "$1"; }
+}
+
+# It prints one fact in each line: "state STATE", "enabled", "unchecked" and "left SETTINGS".
 inspection='
+units=/etc/systemd/system data=/var/lib/grapevine-agent
 program=$(command -v grapevine) && systemctl cat grapevine-agent.service >/dev/null 2>&1 ||
-  { echo "the package of Grapevine is not installed"; exit 1; }
-[ -w /etc/systemd/system ] || { echo "/etc/systemd is read-only, so this machine cannot get the units of Grapevine"; exit 1; }
-if [ -e /etc/grapevine-finished ]; then echo state finished
+  { [ $purpose != undo ] || exit 0; echo "the package of Grapevine is not installed"; exit 1; }
+[ -w $units ] || { echo "/etc/systemd is read-only, so this machine cannot get the units of Grapevine"; exit 1; }
+script=$(dirname "$(realpath "$program")")/consul-unit.sh
+older() { echo "its package of Grapevine is older than this script: install the new one"; exit 1; }
+[ ! -L $units/multi-user.target.wants/grapevine-agent.service ] || echo enabled
+[ ! -s $data/swap-state-sessions ] && [ ! -e /run/grapevine-script.loss ] || echo unchecked
+[ $purpose != undo ] || grep -q return_host "$script" || older
+if [ -e /etc/grapevine-finished ]; then
+  if [ -L $units/consul.service.wants/grapevine-agent.service ] || [ -e $units/grapevine-consul.service ]
+  then echo state finishing; else echo state finished; fi
 elif systemctl is-active --quiet grapevine; then echo state running
-elif systemctl is-active --quiet grapevine-agent; then echo "state $(cat /var/lib/grapevine-agent/swap-state 2>/dev/null || echo swapped)"
+elif systemctl is-active --quiet grapevine-agent; then echo "state $(cat $data/swap-state 2>/dev/null || echo agent)"
 else
-  left=$("$(dirname "$(realpath "$program")")/consul-unit.sh" left_out 2>/dev/null) ||
-    { echo "its package of Grapevine is older than this script"; exit 1; }
+  left=$("$script" left_out 2>/dev/null) || older
   echo "left $left"
 fi'
 # A server of Consul beside separate gateways needs no package.
-inspect() { if awk -v at="$1" '$1 == "consul" && $3 == at { found = 1 } END { exit !found }' "$work/machines"; then on "$1" true; else on "$1" "$inspection"; fi; }
+inspect() {
+  if awk -v at="$1" '$1 == "consul" && $3 == at { found = 1 } END { exit !found }' "$work/machines"
+  then on "$1" true; else on "$1" "purpose=$purpose$inspection"; fi
+}
 
-# check_machines swap|add|finish: changes nothing. Hosts that are down can be left out.
+# inspect_all ADDRESS...: changes nothing. Hosts that are down can be left out.
+inspect_all() {
+  in_parallel inspect "$@"
+  for each; do cp "$work/$each.out" "$work/$each.check"; done
+  [ -n "$failed" ] || return 0
+  for each in $failed; do refused "$each" && say "$each" >>"$work/unfit"; done
+  awk 'NR == FNR { unfit[$1] = 1; next } $3 in unfit && $1 != "host" { exit 1 } !($3 in unfit)' "$work/unfit" "$work/machines" >"$work/fit" ||
+    stop 'a server cannot be changed. Nothing was done.'
+  ask "$(say "$failed" | awk '{ print NF }') of the hosts cannot be changed now. Go on without them?"
+  mv "$work/fit" "$work/machines"
+}
+
+# check_machines swap|add|finish|undo
 check_machines() {
+  purpose=$1
   title 'The machines'
   printable <"$work/machines"
   title 'Checking that each has ssh, sudo and the package'
-  : >"$work/unfit"
-  awk '{ printf "%s%s", $3, NR % 50 ? " " : "\n" } END { print "" }' "$work/machines" | while read -r batch; do
-    # shellcheck disable=SC2086
-    in_parallel inspect $batch
-    for each in $batch; do cp "$work/$each.out" "$work/$each.check"; done
-    for each in $failed; do refused "$each" && say "$each" >>"$work/unfit"; done
-  done
-  if [ -s "$work/unfit" ]; then
-    awk 'NR == FNR { unfit[$1] = 1; next } $3 in unfit && $1 != "host" { exit 1 } !($3 in unfit)' "$work/unfit" "$work/machines" >"$work/fit" ||
-      stop 'a server cannot be changed. Nothing was done.'
-    ask "$(grep -c . "$work/unfit") of the hosts cannot be changed now. Go on without them?"
-    mv "$work/fit" "$work/machines"
-  fi
+  # shellcheck disable=SC2046
+  inspect_all $(awk '{ print $3 }' "$work/machines")
   [ "$1" = swap ] || return 0
   while read -r _ _ each _; do sed -n 's/^left \(..*\)/\1/p' "$work/$each.check"; done <"$work/machines" | printable | sort | uniq -c |
     sed 's/^ *\([0-9]*\) /Warning: on \1 of them, these settings of consul.service do not apply to Grapevine: /'
+}
+
+# add_new_hosts DATACENTER: any host can write an address into the catalog, so the script asks before it logs in there.
+add_new_hosts() {
+  is_chosen "$1" || return 0
+  soon gateways "$1" script-facts hosts || stop "the gateways do not list the hosts: $(printable <"$work/last")"
+  all_machines | sed 's/^ *# *//' >"$work/known"
+  awk -v dc="$1" 'FILENAME == ARGV[1] { known[$3] = 1; next } !known[$1]++ { print "host", dc, $0 }' "$work/known" "$work/last" >"$work/new"
+  [ -s "$work/new" ] || return 0
+  title 'These hosts have joined since "grapevine migrate init"'
+  printable <"$work/new"
+  say 'To leave one out, add its line to the list at the top of this script, with # before it.'
+  ask 'Take them too?'
+  cat "$work/new" >>"$work/machines"
+  # shellcheck disable=SC2046
+  inspect_all $(awk '{ print $3 }' "$work/new")
 }
 
 # ask_about_firewall PORT RPC-PORT
@@ -186,22 +342,56 @@ exit 1'
 start_beside_servers() {
   is_chosen "$1" || return 0
   title "Starting a gateway beside each server of $1"
-  for server in $(addresses server "$1"); do [ -n "$(state_of "$server")" ] || at "$server" "$start_agent" <"$files/$2"; done
+  file=$(beside "$2")
+  for server in $(those server "$1" is_unstarted); do at "$server" "$start_agent" cat "$file"; done
 }
 
-# A server whose swap was interrupted goes first. Consul's leader goes last, so that it changes only once.
+# The exit code 4 says that sessions have ended. That output is kept on the server until the operator has been asked, also if this
+# script is interrupted.
+keep_loss='
+code=$? loss=/run/grapevine-script.loss
+[ $code != 4 ] || (umask 077 && printf "%s\n" "$said" >>$loss)
+[ $code != 0 ] && [ $code != 4 ] || [ ! -e $loss ] || { cat $loss; exit 4; }
+printf "%s\n" "$said"; exit $code'
+
+# move_ports DATACENTER FLAG TEST: takes the servers for which that function succeeds. One whose move was interrupted goes first.
+# Consul's leader goes last, so that it changes only once.
+move_ports() {
+  [ -n "$(those server "$1" "$3")" ] || return 0
+  leader=$(gateways "$1" script-facts leader 2>/dev/null </dev/null) || leader=
+  for server in $(those server "$1" "$3"); do
+    case $(state_of "$server"):$server in to-*) rank=1 ;; *:"$leader") rank=4 ;; *) rank=3 ;; esac
+    [ $rank = 1 ] || ! has "$server" unchecked || rank=2
+    say "$rank $server"
+  done >"$work/order"
+  note_sessions "$1"
+  # shellcheck disable=SC2013
+  for server in $(sort -s -k 1,1 "$work/order" | cut -d ' ' -f 2); do
+    say "$server"
+    moved=0
+    change "$server" "$with_token || exit; said=\$(grapevine swap $2 2>&1)$keep_loss" token >"$work/$server.out" 2>&1 || moved=$?
+    case $moved in
+      0) tell "$server" && check_step "$1" ;;
+      4)
+        refused "$server"
+        (ask "$loss_question") && moved=0
+        on "$server" 'rm -f /run/grapevine-script.loss'
+        [ $moved = 0 ] || exit 1
+        check_status "$1"
+        note_sessions "$1"
+        ;;
+      *) refused "$server" && name_force "$server" "$2" && stop "$server has refused, or failed." ;;
+    esac
+  done
+}
+
+lacks_ports() {
+  case $(state_of "$1") in final* | consul-off | finish*) false ;; swapped) has "$1" unchecked ;; *) true ;; esac
+}
 take_ports() {
   is_chosen "$1" || return 0
   title "Giving the client ports to the gateways of $1"
-  leader=$(gateways "$1" operator raft list-peers 2>/dev/null | awk '$4 == "leader" { sub(/:[0-9]+$/, "", $3); gsub(/[][]/, "", $3); print $3 }')
-  order=$(for server in $(addresses server "$1"); do
-    case $(state_of "$server"):$server in to-*) rank=1 ;; swapped:*) rank=2 ;; final* | consul-off:* | finished:*) continue ;; *:"$leader") rank=4 ;; *) rank=3 ;; esac
-    say "$rank $server"
-  done | sort -s -k 1,1 | cut -d ' ' -f 2)
-  for server in $order; do
-    token | at "$server" "$with_token && grapevine swap -take-ports" || exit
-    check_status "$1"
-  done
+  move_ports "$1" -take-ports lacks_ports
 }
 
 # make_certificates DATACENTER DOMAIN
@@ -219,7 +409,7 @@ make_certificates() {
     mv "$place/$1-server-$2-0.pem" "$place/server.pem"
     mv "$place/$1-server-$2-0-key.pem" "$place/server-key.pem"
     for file in ca.pem server.pem server-key.pem; do
-      at "$gateway" "install -D -m 640 -g grapevine /dev/stdin /etc/grapevine.d/tls/$file" <"$place/$file" >/dev/null
+      at "$gateway" "install -D -m 640 -g grapevine /dev/stdin /etc/grapevine.d/tls/$file" cat "$place/$file" >/dev/null
     done
   done
 }
@@ -228,13 +418,14 @@ make_certificates() {
 start_gateway() {
   [ -z "$(state_of "$1")" ] || return 0
   title 'Starting a gateway'
+  file=$(beside "$2")
   at "$1" "$put"'put /etc/grapevine.d/gateway.hcl grapevine 640
-    systemctl --quiet enable --now grapevine || { journalctl --unit=grapevine --output=cat --lines=30; exit 1; }' <"$files/$2"
+    systemctl --quiet enable --now grapevine || { journalctl --unit=grapevine --output=cat --lines=30; exit 1; }' cat "$file"
 }
 
 wait_for() { soon "$@" || stop "a gateway does not serve after a minute: $(printable <"$work/last")"; }
-wait_for_api() { wait_for grapevine catalog services -http-addr="$1"; }
-is_member() { gateways "$1" members | grep -F -e " $2:" -e " [$2]:" | grep alive; }
+wait_for_api() { wait_for at_url "$1" 'catalog services'; }
+is_member() { gateways "$1" script-facts gateways | grep -xF "$2" || { say "$2 has not joined." && false; }; }
 wait_for_member() { wait_for is_member "$@"; }
 
 # set_dns_token URL...
@@ -244,15 +435,14 @@ set_dns_token() {
     ask 'DNS_TOKEN is not set, so DNS at the new gateways finds only what the anonymous token may read. Go on?'
     return
   fi
-  for url; do say "$DNS_TOKEN" | grapevine acl set-agent-token -http-addr="$url" dns - || stop "$url has not taken the token."; done
+  for each; do say "$DNS_TOKEN" | at_url "$each" 'acl set-agent-token' dns - || stop "$each has not taken the token."; done
 }
 
 # make_group DATACENTER REGION SIZE
 make_group() {
   title "Making the group $2"
-  gateways "$1" group list >"$work/last" || stop 'the gateways do not list their groups.'
-  awk -v name="$2" 'NR > 1 && $1 == name { found = 1 } END { exit !found }' "$work/last" ||
-    gateways "$1" group create -region="$2" || stop 'the group was not made.'
+  gateways "$1" script-facts groups >"$work/last" || stop 'the gateways do not list their groups.'
+  grep -qxF -e "$2" "$work/last" || gateways "$1" group create -region="$2" || stop 'the group was not made.'
   [ "$3" = 3 ] || gateways "$1" group resize "$2" "$3" || stop "the group has not got $3 servers."
 }
 
@@ -264,10 +454,7 @@ show_plan() {
 
 # list_phases DATACENTER: writes the phase of each rule to $work/phases, without the rule of a rehearsal. It fails if it finds none.
 list_phases() {
-  gateways "$1" migrate status -json >"$work/status" || return
-  awk -F '"' '/^    "/ { inRules = $2 == "rules" } !inRules { next }
-    /^            "phase": / { phase = $4 } /^            "rehearsal": true/ { isOwn = 1 }
-    /^        }/ { if (!isOwn) print phase; isOwn = 0 }' "$work/status" >"$work/phases"
+  gateways "$1" script-facts phases >"$work/phases" || return
   grep -q . "$work/phases" || { say 'their status has no rule.' && return 1; }
 }
 is_cut_over() {
@@ -284,7 +471,7 @@ serve_reads() {
 }
 
 # report_file DATACENTER NAME
-report_file() { if [ "$(all_machines | awk '{ print $2 }' | sort -u | grep -c .)" = 1 ]; then say "$2.json"; else say "$1-$2.json"; fi; }
+report_file() { if [ "$(all_machines | awk '$1 !~ /^#/ { print $2 }' | sort -u | grep -c .)" = 1 ]; then say "$2.json"; else say "$1-$2.json"; fi; }
 # save_report DATACENTER FILE
 save_report() {
   gateways "$1" migrate report -json -reveal </dev/null >"$2~" || stop 'the gateways have given no report.'
@@ -296,7 +483,7 @@ save_first_report() {
   is_chosen "$1" || return 0
   report=$(report_file "$1" before-swaps)
   title "The report of $1 before the hosts"
-  if [ -e "$report" ] && { is_cut_over "$1" || [ "$(hosts_not_in "$1" swapped)" != "$(addresses host "$1")" ]; }; then
+  if [ -e "$report" ] && { is_cut_over "$1" || [ -n "$(those host "$1" is_running)" ]; }; then
     say "Kept $report."
     return
   fi
@@ -306,15 +493,15 @@ save_first_report() {
   save_report "$1" "$report"
 }
 
-swap_host() { change "$1" "$start_agent" <"$hosts_file"; }
+swap_host() { change "$1" "$start_agent" cat "$hosts_file"; }
 # swap_hosts DATACENTER [FILE]
 swap_hosts() {
   is_chosen "$1" || return 0
   title "Swapping the hosts of $1"
   hosts_file=/dev/null
-  [ $# = 1 ] || hosts_file=$files/$2
+  [ $# = 1 ] || hosts_file=$(beside "$2")
   # shellcheck disable=SC2046
-  in_batches "$1" swap_host $(for host in $(addresses host "$1"); do [ -n "$(state_of "$host")" ] || say "$host"; done)
+  in_batches "$1" swap_host $(those host "$1" is_unstarted)
 }
 
 compare_reports() {
@@ -330,14 +517,21 @@ compare_reports() {
   case $code in
     0) ;;
     4) say 'The diff had too little data for some lines. For another comparison, run this script again later.' ;;
-    *) stop 'the diff has found something worse, or could not compare. "grapevine migrate run -to shadow" lets Consul serve all reads again.' ;;
+    *)
+      back=$(typed "$1" 'migrate run -to shadow')
+      stop "the diff has found something worse, or could not compare. To let Consul serve all reads again, run $back."
+      ;;
   esac
 }
 
-# check_consul_is_unneeded FLAG...: without an answer to its question, that command finishes nothing.
+# check_consul_is_unneeded DATACENTER FLAG...: without an answer to its question, that command finishes nothing.
 check_consul_is_unneeded() {
-  if ! is_cut_over - || grep -qvx final "$work/phases"; then stop 'run "grapevine migrate finish" first.'; fi
-  gateways - migrate finish "$@" </dev/null >"$work/last" 2>&1 || true
+  datacenter=$1
+  shift
+  if ! is_cut_over "$datacenter" || grep -qvx final "$work/phases"; then
+    stop "the migration is not finished. First run $(typed "$datacenter" "migrate finish${1:+ $*}")."
+  fi
+  gateways "$datacenter" migrate finish ${1+"$@"} </dev/null >"$work/last" 2>&1 || true
   grep -q '^Consul can be turned off' "$work/last" || stop "Consul may still be needed: $(printable <"$work/last")"
 }
 
@@ -345,11 +539,13 @@ check_consul_is_unneeded() {
 finish_servers() {
   is_chosen "$1" || return 0
   title "Turning Consul off on the servers of $1"
-  for server in $(addresses server "$1"); do
-    check_status "$1"
-    at "$server" 'grapevine swap -finish' </dev/null
-  done
+  [ -n "$(those server "$1" is_unfinished)" ] || return 0
   check_status "$1"
+  note_sessions "$1"
+  for server in $(those server "$1" is_unfinished); do
+    at "$server" 'grapevine swap -finish'
+    check_step "$1"
+  done
 }
 
 finish_host() { change "$1" 'grapevine swap -finish'; }
@@ -357,25 +553,76 @@ finish_hosts() {
   is_chosen "$1" || return 0
   title "Letting consul.service run Grapevine on the hosts of $1"
   # shellcheck disable=SC2046
-  in_batches "$1" finish_host $(addresses host "$1")
+  in_batches "$1" finish_host $(those host "$1" is_unfinished)
 }
 
 stop_consul() {
   title "Stopping Consul's servers"
-  for server in $(addresses consul "$1"); do at "$server" 'systemctl disable --now consul' </dev/null; done
+  for server in $(addresses consul "$1"); do at "$server" 'systemctl disable --now consul'; done
 }
 
+# name_token DATACENTER ACCESSOR
 name_token() {
   title 'Now delete the migration token, which may still write everything'
-  say "grapevine acl token delete -accessor-id=$1"
+  say "Run $(typed "$1" "acl token delete -accessor-id=$2")."
 }
+
+has_ports() {
+  case $(state_of "$1") in joined) has "$1" unchecked ;; '') has "$1" enabled ;; *) true ;; esac
+}
+# has_clients DATACENTER: whether clients may use its gateways.
+has_clients() { [ -n "$(those server "$1" has_ports && those host "$1" is_in_use && those gateway "$1" is_running)" ]; }
+
+roll_back() {
+  # Beside servers, gateways that no client uses may never have formed a group, or an earlier run has stopped some.
+  has_clients "$1" || { [ -n "$(those server "$1" is_running)" ] && list_phases "$1" >/dev/null 2>&1; } || return 0
+  title "Rolling $1 back, so that Consul serves everything"
+  soon list_phases "$1" || stop "the gateways do not tell their phases: $(printable <"$work/last")"
+  grep -qvx passthrough "$work/phases" || return 0
+  gateways "$1" migrate run -to passthrough </dev/null || stop 'the migration was not rolled back, and no machine was changed.'
+  ! grep -qxE 'local-reads|cutover' "$work/phases" ||
+    ask 'For ten minutes, a watch may still have an index of the gateways. At Consul it would see no change until its wait ends. Go on now?'
+}
+
+undo_host() { change "$1" 'grapevine swap -undo' || { name_force "$1" -undo && false; }; }
+undo_hosts() {
+  has_clients "$1" || return 0
+  add_new_hosts "$1"
+  title "Giving the hosts of $1 back to Consul's agent"
+  # shellcheck disable=SC2046
+  in_batches "$1" undo_host $(those host "$1" is_in_use)
+}
+
+undo_servers() {
+  is_chosen "$1" || return 0
+  title "Giving the client ports back to Consul's servers of $1"
+  move_ports "$1" -undo has_ports
+}
+
+stop_gateways() {
+  is_chosen "$1" || return 0
+  title "Stopping the gateways of $1"
+  for server in $(those server "$1" is_in_use); do at "$server" 'systemctl --quiet disable --now grapevine-agent'; done
+  [ -n "$(those gateway "$1" is_running)" ] || return 0
+  [ ! -s "$work/unfit" ] || stop "the gateways keep running, because these hosts may still use them: $(tr '\n' ' ' <"$work/unfit")"
+  ask "Now point load balancers, name servers, monitors and backup jobs back at Consul. Stop the gateways?"
+  # The first one goes last, because a repetition of this script asks it.
+  for gateway in $(those gateway "$1" is_running | sed '1!G;h;$!d'); do at "$gateway" 'systemctl --quiet disable --now grapevine'; done
+}
+
+name_leftovers() {
+  title 'What is left'
+  say "The gateways' files and data directories stay, so swap.sh can begin again. They have secrets, and a copy of Consul's data."
+}
+name_token_at_consul() { say "If you do not begin again, delete the migration token at Consul: \"consul acl token delete -id=$1\"."; }
 
 # run [DATACENTER...]
 run() {
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   trap 'exit 130' HUP INT TERM
-  all_machines | awk -v chosen=" $* " 'NF && (chosen == "  " || index(chosen, " " $2 " "))' >"$work/machines"
+  all_machines | awk -v chosen=" ${*:-} " 'NF && $1 !~ /^#/ && (chosen == "  " || index(chosen, " " $2 " "))' >"$work/machines"
+  : >"$work/sessions"
   for each; do is_chosen "$each" || stop "this script has no datacenter $each."; done
   ! $has_acls || [ -n "$(token)" ] || stop 'put a management token into CONSUL_HTTP_TOKEN.'
   steps

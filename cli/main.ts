@@ -47,6 +47,7 @@ const commands: Readonly<Record<string, () => Promise<Register>>> = {
   report: async () => (await import('./migrate/report.ts')).registerReport,
   resource: async () => (await import('./consul/refused.ts')).registerResource,
   rtt: async () => (await import('./consul/rtt.ts')).registerRtt,
+  'script-facts': async () => (await import('./migrate/script-facts.ts')).registerScriptFacts,
   services: async () => (await import('./consul/services.ts')).registerServices,
   share: async () => (await import('./fleet/sharing.ts')).registerShare,
   snapshot: async () => (await import('./fleet/snapshot.ts')).registerSnapshot,

@@ -70,7 +70,7 @@ Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 us
     );
 }
 
-function stepLines({ steps, commands: withScripts }: Made): readonly string[] {
+function stepLines({ steps, scripts, commands: withScripts }: Made): readonly string[] {
   return [
     '',
     'Install the package of Grapevine on every machine. Then:',
@@ -85,6 +85,9 @@ function stepLines({ steps, commands: withScripts }: Made): readonly string[] {
           '',
           'With the scripts, this is all that you type. A script lists the machines and asks, before it changes any:',
           ...withScripts.map((command) => `  $ ${command}`),
+          ...scripts
+            .filter((path) => path.endsWith('undo.sh'))
+            .map((path) => `Until "migrate finish", ${path} gives every machine back to Consul.`),
         ]),
   ];
 }

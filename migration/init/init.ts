@@ -8,7 +8,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
 import { connectionFlags, type ClientFlags } from '../../compat/client/client-flags.ts';
 import { settingsPrefix, smallIndexesAdvice } from '../../compat/http/small-indexes.ts';
-import { plural, shownKey } from '../../compat/text/format.ts';
+import { plural, shellWord, shownKey } from '../../compat/text/format.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import type { Api } from '../../compat/client/api.ts';
@@ -21,7 +21,7 @@ import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
 import { inPlace, type Federation } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
-import { printedStep, type PrintedStep, type Runner } from './printed-steps.ts';
+import { printedStep, withoutAddress, type PrintedStep, type Runner } from './printed-steps.ts';
 import { commandsWith, isPlainAddress, scriptsOf } from './scripts.ts';
 import { separate, type SeparateBasis } from './separate.ts';
 import type { Basis, Region, Way } from './way.ts';
@@ -70,7 +70,9 @@ export async function init(options: InitOptions, say: (line: string) => void): P
         : [];
     for (const { path, text } of scripts) say(writeOnce(path, text, 0o700));
     for (const warning of way.warnings ?? []) say(`Warning: ${warning}.`);
-    const steps = way.steps.map((step) => printedStep(step, runner));
+    const steps = way.steps
+      .filter((step) => step.kind !== 'swap-hosts' || step.hosts.length > 0)
+      .map((step) => printedStep(step, runner));
     return {
       files: [...way.files.keys()],
       steps,
@@ -169,6 +171,7 @@ export async function init(options: InitOptions, say: (line: string) => void): P
           ...reached,
           regions,
           departures: self.departures,
+          flags: withoutAddress(connectionFlags(options)),
           abroad: otherGateways(directory, datacenter),
         });
   const runner: Runner =
@@ -215,7 +218,10 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   const file = result.files.find(
     (path) => result.files.length === 1 || basename(dirname(path)) === datacenter,
   );
-  const { isRefused, lines } = await checkThisServer(here, file);
+  const { isRefused, lines } = await checkThisServer(here, file, [
+    ...connectionFlags(options),
+    shellWord(`-out=${directory}`),
+  ]);
   for (const line of lines) say(line);
   return { ...result, isRefused };
 }
@@ -231,7 +237,7 @@ function forSsh(site: Site, planned: readonly string[], say: (line: string) => v
   const down = (site.failedHosts ?? []).filter(({ address }) => !taken.has(address));
   for (const { name, address } of down)
     say(
-      `Warning: the host ${shownKey(name)} is down. If another machine has its address ${shownKey(address)} by now, delete its line in the scripts.`,
+      `Warning: the host ${shownKey(name)} is down. If another machine has its address ${shownKey(address)} by now, put # before its line in the scripts.`,
     );
   const hosts = [...site.hosts, ...down];
   for (const host of hosts.filter(({ address }) => !isPlainAddress(address)))

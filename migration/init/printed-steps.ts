@@ -45,6 +45,14 @@ export function printedStep(step: Step, runner: Runner): PrintedStep {
 export const grapevine = ({ flags }: Fleet, words: string): string =>
   ['grapevine', words, ...flags].join(' ');
 
+/** The flags without those that name one server. */
+export const withoutAddress = (flags: readonly string[]): readonly string[] =>
+  flags.filter((flag) => !/^'?-(http-addr|tls-server-name)=/.test(flag));
+
+/** The flags by which a command reaches one new gateway. */
+const flagsFor = ({ flags }: Fleet, url: string): string =>
+  [`-http-addr=${url}`, ...withoutAddress(flags)].join(' ');
+
 const asRoot = (address: string, command: string): string => `ssh ${shellWord(address)} sudo ${command}`;
 
 /** The file has secrets. Without -T, ssh's configuration could force a terminal, which would echo them. */
@@ -73,14 +81,14 @@ function print(step: Step, runner: Runner): Printed {
         commands: step.gateways.map(({ address, url }) =>
           url === undefined
             ? `until ${grapevine(step.fleet, 'members')} | grep -F ${shellWord(` ${joinHostPort(address, 8301)} `)} | grep alive; do sleep 2; done`
-            : `until grapevine catalog services -http-addr=${url} >/dev/null; do sleep 2; done`,
+            : `until grapevine catalog services ${flagsFor(step.fleet, url)} >/dev/null; do sleep 2; done`,
         ),
       };
     case 'set-dns-token':
       return {
         text: "Give DNS a token of your choice. These gateways get no default token, so clients that relied on that of Consul's servers need their own.",
         commands: step.gateways.map(
-          ({ url }) => `grapevine acl set-agent-token -http-addr=${url} dns "$DNS_TOKEN"`,
+          ({ url = '' }) => `grapevine acl set-agent-token ${flagsFor(step.fleet, url)} dns "$DNS_TOKEN"`,
         ),
       };
     case 'make-groups':

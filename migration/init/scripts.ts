@@ -8,6 +8,7 @@ import {
   pointText,
   restartText,
   serverPortsText,
+  withoutAddress,
   type PrintedStep,
 } from './printed-steps.ts';
 import type { Fleet, Machine, Step, StepOf } from './way.ts';
@@ -34,7 +35,7 @@ export interface Script {
   readonly kinds: ReadonlySet<Step['kind']>;
 }
 
-type Role = 'server' | 'gateway' | 'consul' | 'host';
+type Role = 'server' | 'gateway' | 'consul' | '# consul' | 'host';
 type Row = Machine & { readonly role: Role; readonly datacenter: string };
 
 /** Only such an address is given to ssh, which passes it on to a shell in a ProxyCommand. */
@@ -42,31 +43,45 @@ export function isPlainAddress(address: string): boolean {
   return /^[A-Za-z0-9:][A-Za-z0-9.:_-]*$/.test(address);
 }
 
-/** Two for a migration, and one for new regions. */
+/** For a migration: the one that swaps, the one that finishes, and the one that undoes. For new regions: one. */
 export function scriptsOf(steps: readonly Step[], basis: ScriptBasis): readonly Script[] {
-  const fleet = steps.flatMap((step) => ('fleet' in step ? step.fleet : []))[0];
+  const fleets = new Map(
+    steps.flatMap((step) => ('fleet' in step ? [[step.fleet.datacenter, step.fleet]] : [])),
+  );
+  const [fleet] = fleets.values();
   if (fleet === undefined) return [];
   const made = steps.filter((step) => callsOf(step, basis).length > 0);
   const ends = steps.filter((step): step is StepOf<'finish'> => step.kind === 'finish');
   const isInPlace = steps.some(({ kind }) => kind === 'start-beside-servers');
   const regions = steps.flatMap((step) => (step.kind === 'name-gateways' ? step.region.name : []));
-  const script = (name: string, about: string, rows: readonly Row[], calls: readonly string[]) => ({
+  const script = (name: string, about: string, rows: readonly Row[], calls: readonly string[]): Script => ({
     path: join(basis.directory, name),
     text: [
-      ...heading(about, rows, isInPlace ? undefined : fleet, basis),
+      ...heading(about, rows, basis),
+      ...connections([...fleets.values()], isInPlace),
       ...body(calls),
       basis.functions,
-      'run "$@"',
+      'run ${1+"$@"}',
       '',
     ].join('\n'),
+    kinds: new Set(),
   });
+  const endRows = ends.flatMap(({ fleet: { datacenter }, servers, hosts }) => [
+    ...servers.map((each) => ({ ...each, role: isInPlace ? 'server' : 'consul', datacenter }) as const),
+    ...hosts.map((each) => ({ ...each, role: 'host', datacenter }) as const),
+  ]);
+  // Listed, so that no script takes one of them for a new host.
+  const untouched = endRows.flatMap((row) =>
+    row.role === 'consul' ? { ...row, role: '# consul' as const } : [],
+  );
+  const rows = [...made.flatMap((step) => rowsOf(step, fleet)), ...untouched];
   const first = {
     ...script(
       ends.length > 0 ? 'swap.sh' : `add-${regions.join('-')}.sh`,
       ends.length > 0
         ? 'Starts the gateways, brings them to local-reads, swaps the hosts, and compares the reports.'
         : 'Starts the gateways of a new region.',
-      made.flatMap((step) => rowsOf(step, fleet)),
+      rows,
       [
         `check_machines ${ends.length > 0 ? 'swap' : 'add'}`,
         ...steps.flatMap(warningsOf).map((text) => call('say', text)),
@@ -77,25 +92,42 @@ export function scriptsOf(steps: readonly Step[], basis: ScriptBasis): readonly 
     kinds: new Set(made.map(({ kind }) => kind)),
   };
   if (ends.length === 0) return [first];
-  const rows = ends.flatMap(({ fleet: { datacenter }, servers, hosts }) => [
-    ...servers.map((each) => ({ ...each, role: isInPlace ? 'server' : 'consul', datacenter }) as const),
-    ...hosts.map((each) => ({ ...each, role: 'host', datacenter }) as const),
-  ]);
-  const calls = [
-    'check_machines finish',
-    ...ends.flatMap(({ from }) =>
-      from === undefined ? [] : ['check_consul_is_unneeded', ...from].join(' '),
+  const inEach = (...names: readonly string[]): readonly string[] =>
+    ends.flatMap(({ fleet: { datacenter } }) => names.map((name) => call(name, datacenter)));
+  const { accessor } = basis;
+  return [
+    first,
+    script(
+      'finish.sh',
+      'After "grapevine migrate finish": stops Consul, and lets consul.service run Grapevine.',
+      endRows,
+      [
+        'check_machines finish',
+        ...ends.flatMap(({ from, fleet: { datacenter } }) =>
+          from === undefined ? [] : [call('check_consul_is_unneeded', datacenter), ...from].join(' '),
+        ),
+        "ask 'Turn Consul off for good, and let consul.service run Grapevine?'",
+        ...(isInPlace
+          ? inEach('finish_servers', 'add_new_hosts', 'finish_hosts')
+          : inEach('add_new_hosts', 'finish_hosts', 'stop_consul')),
+        ...(accessor === undefined ? [] : [call('name_token', fleet.datacenter, accessor)]),
+      ],
     ),
-    "ask 'Turn Consul off for good, and let consul.service run Grapevine?'",
-    ...ends.flatMap(({ fleet: { datacenter } }) =>
-      (isInPlace ? ['finish_servers', 'finish_hosts'] : ['finish_hosts', 'stop_consul']).map((name) =>
-        call(name, datacenter),
-      ),
+    script(
+      'undo.sh',
+      'Before "grapevine migrate finish": rolls back, gives every machine back to Consul, and stops the gateways.',
+      rows,
+      [
+        'check_machines undo',
+        "ask 'Roll the migration back, and give these machines back to Consul?'",
+        ...inEach('roll_back'),
+        ...(isInPlace ? inEach('undo_hosts', 'undo_servers') : inEach('undo_hosts')),
+        ...inEach('stop_gateways'),
+        'name_leftovers',
+        ...(accessor === undefined ? [] : [call('name_token_at_consul', accessor)]),
+      ],
     ),
-    ...(basis.accessor === undefined ? [] : [call('name_token', basis.accessor)]),
   ];
-  const about = 'After "grapevine migrate finish": stops Consul, and lets consul.service run Grapevine.';
-  return [first, { ...script('finish.sh', about, rows, calls), kinds: new Set() }];
 }
 
 /** The commands of the steps, with each script in the place of those that it makes. */
@@ -120,14 +152,11 @@ export function commandsWith(
 const call = (name: string, ...words: readonly (string | number)[]): string =>
   [name, ...words.map((word) => shellWord(String(word)))].join(' ');
 
-/** `fleet`: undefined in place, where commands go to a server's own socket. */
 function heading(
   about: string,
   rows: readonly Row[],
-  fleet: Fleet | undefined,
   { hasAcls, tokenFile }: ScriptBasis,
 ): readonly string[] {
-  const flags = fleet?.flags.filter((flag) => !flag.startsWith('-token='));
   return [
     '#!/bin/sh',
     `# ${about}`,
@@ -140,7 +169,7 @@ function heading(
     `has_acls=${hasAcls}`,
     ...(tokenFile === undefined ? [] : [`export CONSUL_HTTP_TOKEN_FILE=${shellWord(tokenFile)}`]),
     '',
-    '# Role, datacenter, address and name. To leave a host out, delete its line.',
+    '# Role, datacenter, address and name. Hosts that join later are found. To leave a host out, put # before its line.',
     'all_machines() {',
     "  cat <<'END'",
     ...rows.map(({ role, datacenter, address, name }) =>
@@ -149,11 +178,34 @@ function heading(
     'END',
     '}',
     '',
+  ];
+}
+
+/** How a script, and the operator who follows its advice, reach the gateways. In place, a script uses a server's own socket. */
+function connections(fleets: readonly Fleet[], isInPlace: boolean): readonly string[] {
+  const flags = (fleets[0]?.flags ?? []).filter((flag) => !flag.startsWith('-token='));
+  return [
     '# gateways DATACENTER WORD...: sends a command to the gateways.',
     'gateways() {',
-    ...(flags === undefined
-      ? ['  at_server "$@"']
-      : ['  shift', `  ${['grapevine "$@"', ...flags].join(' ')}`]),
+    ...(isInPlace ? ['  at_server "$@"'] : ['  shift', `  ${['grapevine "$@"', ...flags].join(' ')}`]),
+    '}',
+    '',
+    '# at_url URL COMMAND [OPERAND...]: sends a command to one new gateway.',
+    'at_url() {',
+    '  url=$1 words=$2',
+    '  shift 2',
+    '  # shellcheck disable=SC2086',
+    `  ${['grapevine $words -http-addr="$url"', ...withoutAddress(flags), '${1+"$@"}'].join(' ')}`,
+    '}',
+    '',
+    '# typed DATACENTER COMMAND: prints a command for the gateways as the operator must type it.',
+    'typed() {',
+    '  case $1 in',
+    ...fleets.map(({ datacenter, flags: own, typedAt }) => {
+      const end = `${['', ...own].join(' ')}"${typedAt === undefined ? '' : ` on a server of ${datacenter}`}`;
+      return `    ${shellWord(datacenter)}) say "\\"grapevine $2"${shellWord(end)} ;;`;
+    }),
+    '  esac',
     '}',
     '',
   ];
@@ -221,7 +273,7 @@ function callsOf(step: Step, { directory }: ScriptBasis): readonly string[] {
     case 'serve-reads':
       return [call('serve_reads', step.fleet.datacenter)];
     case 'save-report':
-      return [call('save_first_report', step.fleet.datacenter)];
+      return ['add_new_hosts', 'save_first_report'].map((name) => call(name, step.fleet.datacenter));
     case 'swap-hosts':
       return [
         call('swap_hosts', step.fleet.datacenter, ...(step.file === undefined ? [] : [beside(step.file)])),

@@ -18,6 +18,8 @@ export interface SeparateBasis extends Basis, GatewayBasis {
   readonly serverName: string | undefined;
   /** The gateways of the federation's other datacenters. */
   readonly abroad: readonly string[];
+  /** The operator's flags for the token, the CA and a client certificate. They apply to the gateways as they did to Consul. */
+  readonly flags: readonly string[];
 }
 
 /** A host takes at most 64 gateways from its file, and learns the others. */
@@ -42,7 +44,7 @@ export function separate(basis: SeparateBasis): Way {
   ]);
   const fleet = {
     datacenter: basis.datacenter,
-    flags: [shellWord(`-http-addr=${urlOf(basis, addresses[0] ?? '')}`)],
+    flags: [shellWord(`-http-addr=${urlOf(basis, addresses[0] ?? '')}`), ...basis.flags],
   };
   const from = [`-from=${sources[0]}`, ...(serverName ? [`-from-tls-server-name=${serverName}`] : [])];
   const { servers, hosts } = site;

@@ -7,6 +7,7 @@ import { shellWord } from '../../compat/text/format.ts';
 import type { AgentSelf } from '../consul/rules/agent-settings.ts';
 import { findConsulProcess, supervisionOf, supervisors } from '../swap/consul-process.ts';
 import { argumentsOf, outputOf, statusOf, textOf } from '../swap/processes.ts';
+import { sudoText } from '../swap/user.ts';
 import { hasUnits, inspectUnits } from '../swap/server/consul-units.ts';
 
 // What `migrate init` can check if it runs on the server that it asks.
@@ -81,19 +82,23 @@ export interface Verdict {
   readonly lines: readonly string[];
 }
 
-/** `file`: the gateway's. */
+/** `file`: the gateway's. `flags`: those of this run of `migrate init`. */
 export async function checkThisServer(
   here: ThisServer | undefined,
   file: string | undefined,
+  flags: readonly string[],
 ): Promise<Verdict> {
   if (here === undefined || file === undefined)
     return unchecked(
       "run this command on one of Consul's servers before its swap. The steps assume that Consul runs as consul.service",
     );
   if (hasUnits())
-    return unchecked('use "grapevine swap -take-ports -dry-run", since a gateway has joined here already');
+    return unchecked(
+      `use "${sudoText()} grapevine swap -take-ports -dry-run", since a gateway has joined here already`,
+    );
   const own = process.getuid?.();
-  if (own !== 0 && (own !== here.uid || here.hasUsualUnit)) return unchecked('repeat this command as root');
+  if (own !== 0 && (own !== here.uid || here.hasUsualUnit))
+    return unchecked(`repeat it as root: ${[sudoText(), 'grapevine migrate init', ...flags].join(' ')}`, '');
   const { status, stderr, error } = dryRun(here, file);
   if (error !== undefined)
     return unchecked(`repeat this command, whose dry run has failed (${error.message})`);
@@ -124,11 +129,12 @@ export async function checkThisServer(
   };
 }
 
-function unchecked(remedy: string): Verdict {
+/** `end`: empty after a command, which must be copied without a full stop. */
+function unchecked(remedy: string, end = '.'): Verdict {
   return {
     isRefused: false,
     lines: [
-      `Consul's API shows nothing against a migration in place, but no server's files were checked. For that, ${remedy}.`,
+      `Consul's API shows nothing against a migration in place, but no server's files were checked. For that, ${remedy}${end}`,
     ],
   };
 }

@@ -123,7 +123,8 @@ export function hostSteps(fleet: Fleet, { hosts }: Site, file?: string): readonl
   return [
     { kind: 'serve-reads', fleet },
     { kind: 'save-report', fleet },
-    ...(hosts.length > 0 ? [{ kind: 'swap-hosts', fleet, hosts, ...(file && { file }) } as const] : []),
+    // Also without hosts, since a script takes those that join later.
+    { kind: 'swap-hosts', fleet, hosts, ...(file && { file }) },
     { kind: 'compare', fleet },
   ];
 }

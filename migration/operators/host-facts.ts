@@ -94,7 +94,7 @@ export async function readHostFacts(
       .some((id: string) => id !== 'serfHealth' && agent.checks.get(id)?.raw['Type'] !== 'ttl'),
   );
   const ownsKeys = phases.rules.some(
-    ({ of, prefix, phase }) => of === 'kv' && prefix !== rehearsalPrefix && authorityOf(phase) === 'here',
+    (rule) => rule.of === 'kv' && rule.prefix !== rehearsalPrefix && authorityOf(rule.phase) === 'here',
   );
   const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
     Object.fromEntries([...checks].map(([id, { raw }]) => [id, stringOf(raw, 'Status')]));

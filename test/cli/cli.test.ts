@@ -143,7 +143,7 @@ describe('all commands', () => {
   const leaves = (command: Command): readonly Command[] =>
     command.commands.length === 0 ? [command] : command.commands.flatMap(leaves);
 
-  test('print JSON when they are asked to, unless they run a gateway, write a page or are refused', async () => {
+  test('print JSON when they are asked to, unless they run a gateway, write a page, serve scripts or are refused', async () => {
     const without = leaves(await buildProgram())
       .filter(({ options }) => !options.some((option) => ['json', 'format'].includes(option.name())))
       .map((command) => command.name());
@@ -158,6 +158,7 @@ describe('all commands', () => {
       'intention',
       'peering',
       'resource',
+      'script-facts',
       'swap',
       'troubleshoot',
     ]);

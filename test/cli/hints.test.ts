@@ -42,6 +42,7 @@ const needs: readonly (readonly [RegExp, string])[] = [
   [/^migrate (pause|accept-source)/, '-reason=x'],
   [/^migrate repair/, `-from=${file('input')}`],
   [/^operator raft remove-peer/, '-id=x'],
+  [/^script-facts/, 'phases'],
   [/^services register/, '-name=x'],
   [/^services deregister/, '-id=x'],
   [/^snapshot save/, file('archive')],

@@ -9,11 +9,12 @@ describeAsRoot('a datacenter with a host in another region', () =>
     describeNeeding(['go', 'sshd', 'sudo'], 'with the package and ssh', () =>
       describeRealConsul('is migrated in place by five commands', () => {
         test('and the host then keeps its locks, writes, registrations and DNS through an import, a cut and its backlog', async () => {
-          const drill = ['--import=tsx', 'bench/drills/cut/run.ts', 'small'];
+          // The step `undo` would add a second migration. The step `rollback` undoes one host.
+          const drill = ['--import=tsx', 'bench/drills/cut/run.ts', 'small', '--without=undo'];
           const { code, stdout, stderr } = await runCommand(process.execPath, drill);
           expect(code === 0 ? '' : stdout + stderr).toBe('');
           expect(stdout).toMatch(
-            /swap\.sh[^]*-to shadow[^]*finish\.sh[^]*\$ grapevine migrate init -region us=[^]*An import of[^]*These went on in us[^]*A backlog of[^]*no job ran twice[^]*linearizable[^]*PASSED small/,
+            /swap\.sh[^]*-to shadow[^]*swap -undo[^]*finish\.sh[^]*\$ grapevine migrate init -region us=[^]*An import of[^]*These went on in us[^]*A backlog of[^]*no job ran twice[^]*linearizable[^]*PASSED small/,
           );
         }, 900_000);
       }),

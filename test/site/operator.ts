@@ -80,7 +80,9 @@ export class Operator {
     await down?.system.crash();
     const servers = site.serversOf(/ (dc\d)$/.exec(line)?.[1] ?? 'dc1');
     // After the first two titles, each such line stands before a step or a change of a machine.
-    let lines = Math.floor(this.#rng.range(3, line.includes('swap.sh') ? 7 + servers.length : 5));
+    let lines = Math.floor(
+      this.#rng.range(3, line.includes('swap.sh') ? 7 + servers.length : line.includes('undo.sh') ? 7 : 5),
+    );
     const killed = await this.terminal.script(line, (printed) =>
       /^(== .*|\d+ of \d+: .*|[\d.]+)$/.test(printed) && --lines === 0 ? this.#rng.range(0, 500) : undefined,
     );
@@ -100,12 +102,12 @@ export class Operator {
     };
     if (down !== undefined) {
       await again(1, `Stopped: these hosts were left out: ${down.address}`);
-      assert.ok(said.includes(`${down.address}: ssh: `), said);
+      assert.ok(said.includes(`${down.address}: channel 0: open failed`), said);
       await down.system.boot();
       await site.untilWritable(down);
     }
     await again(0, '== Done');
-    assert.doesNotMatch(said, /has named a problem for a minute|Forced:/);
+    assert.doesNotMatch(said, /has named a problem for a minute|Forced:|Welcome|Goodbye/);
     for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
     return said;
   }

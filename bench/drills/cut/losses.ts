@@ -78,10 +78,11 @@ interface Span {
 async function outsideRestarts(failures: readonly Failure[], { hosts }: Site): Promise<readonly Failure[]> {
   const restarts = new Map<string, readonly Span[]>();
   for (const host of hosts)
-    restarts.set(
-      host.name,
-      await spansIn(host, "replacing Consul's agent|stopping: why=SIG", 'light agent is running'),
-    );
+    restarts.set(host.name, [
+      ...(await spansIn(host, "replacing Consul's agent|stopping: why=SIG", 'light agent is running')),
+      // After an undo, Consul's agent serves once it has reached a server.
+      ...(await spansIn(host, 'release_host\\.$', 'Synced node info|light agent is running')),
+    ]);
   return failures.filter((failure) =>
     failure.place.kind === 'server'
       ? !brokenConnection.test(failure.why)

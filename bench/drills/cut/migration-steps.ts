@@ -59,11 +59,51 @@ export const cutOver: Step = {
 export const rollBack: Step = {
   name: 'rollback',
   claim: 'The first script leaves a cutover alone, and after a rollback Consul serves until the next cutover',
-  mayLose: () => ({ indexes: true }),
-  async run({ operator }) {
+  mayLose: ({ isSmall }) => ({ ...(isSmall && inRestarts), indexes: true }),
+  async run(day) {
+    const { operator, form, hosts } = day;
     const { code, stdout } = await operator.terminal.script(typed.script);
     assert.deepEqual([code, stdout.includes('no phase is changed')], [0, true], stdout);
     await operator.type(typed.cutover.replace(/-to cutover( -evidence \S+)?/, '-to shadow'));
+    if (form.isSmall) {
+      await operator.type(`ssh ${hosts.leaders.address} sudo grapevine swap -undo`);
+      await day.site.untilWritable(hosts.leaders);
+      await day.expectLeaders("with Consul's agent");
+      // A swap refuses while the gateway's core is full, which depends on the machine. The judge sees whatever this one loses.
+      await hosts.leaders.system.run(
+        `mkdir -p /etc/default; echo 'SWAP_FLAGS="-keep-node -force"' >/etc/default/grapevine-agent; systemctl start grapevine-agent`,
+      );
+    }
+    await operator.type(typed.cutover);
+  },
+};
+
+export const undo: Step = {
+  name: 'undo',
+  claim:
+    'The third script gives every machine back to Consul with its locks, and the migration can begin again',
+  // Separate gateways have clients of their own, which would lose them.
+  isFor: ({ isInPlace }) => isInPlace,
+  mayLose: () => ({ ...inRestartsOfConsul, indexes: true }),
+  async run(day) {
+    const { operator, site, clients } = day;
+    await operator.script(typed.script.replace('swap.sh', 'undo.sh'));
+    for (const { system } of site.all)
+      await system.run(
+        `systemctl is-enabled consul; systemctl show -p ExecStart consul | grep -v hcl= | grep '/consul agent'
+        test "$(systemctl is-enabled grapevine-agent)" = disabled; test "$(systemctl is-active grapevine-agent)" = inactive`,
+      );
+    await clients.untilServed(60_000);
+    await day.expectLeaders('with Consul alone');
+    const checks = await site.ask<readonly { readonly CheckID: string }[]>(
+      site.first,
+      'GET /v1/health/state/any',
+    );
+    assert.deepEqual(
+      checks.filter(({ CheckID }) => CheckID.startsWith('grapevine')),
+      [],
+    );
+    await operator.script(typed.script);
     await operator.type(typed.cutover);
   },
 };

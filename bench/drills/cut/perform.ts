@@ -7,11 +7,12 @@ import { linkMbit } from './region-steps.ts';
 import { stepsUpTo } from './steps.ts';
 import { Wan } from './wan.ts';
 
-// One form of the day, in namespaces that run.ts has made: `perform.ts FORM STEP CHECKER DIRECTORY`. STEP is empty for the whole day. It
-// writes the logs into the directory. Its processes end with the namespaces.
+// One form of the day, in namespaces that run.ts has made: `perform.ts FORM STEP WITHOUT CHECKER DIRECTORY`. STEP is empty for the whole
+// day, and WITHOUT may name a step that is left out. It writes the logs into the directory. Its processes end with the namespaces.
 
-const [name, only, checker, directory] = process.argv.slice(2) as [
+const [name, only, without, checker, directory] = process.argv.slice(2) as [
   keyof typeof forms,
+  string,
   string,
   string,
   string,
@@ -30,7 +31,9 @@ let repeat = `GRAPEVINE_SEED=${seed} npm run chaos -- cut ${name}`;
 try {
   await day.start();
   const whole = repeat;
-  for (const step of stepsUpTo(only || undefined).filter((each) => each.isFor?.(form) ?? true)) {
+  for (const step of stepsUpTo(only || undefined).filter(
+    (each) => each.name !== without && (each.isFor?.(form) ?? true),
+  )) {
     repeat = `${whole} --step ${step.name}`;
     const harm = await day.take(step).catch((error: unknown) => {
       if (step.isNeeded === true) throw error;

@@ -22,14 +22,15 @@ const command = new Command('npm run chaos -- cut')
       .default(['in-place', 'separate']),
   )
   .addOption(new Option('--step <name>', 'only this step, after those that it builds on').choices(stepNames))
+  .addOption(new Option('--without <step>', 'leave this step out').choices(stepNames))
   .addHelpText(
     'after',
     '\nThe exit code is 1 if clients lose more than a step declares. GRAPEVINE_SEED chooses the faults.',
   )
   .parse();
 const [forms = []] = command.processedArgs as readonly (readonly string[])[];
-const { step = '' } = command.opts<{ step?: string }>();
-if (step !== '' && forms.includes('federation'))
+const { step = '', without = '' } = command.opts<{ step?: string; without?: string }>();
+if (step + without !== '' && forms.includes('federation'))
   command.error('The form federation always takes all its steps.');
 const leaders = ['patroni', 'pg_ctl', 'vault'];
 const playbook = '/usr/bin/ansible-playbook';
@@ -47,7 +48,7 @@ for (const form of forms) {
   console.log(`\n--- ${form}. The logs are in ${join(results, form)}.`);
   const { code, stderr } = await inNamespaces(
     join(import.meta.dirname, form === 'federation' ? 'federation.ts' : 'perform.ts'),
-    [form, step, checker],
+    [form, step, without, checker],
     join(results, form),
     console.log,
   );

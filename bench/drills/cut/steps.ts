@@ -1,6 +1,6 @@
 import type { Step } from './day.ts';
 import { fault } from './fault-steps.ts';
-import { cutOver, finish, migrate, rollBack, upgrade } from './migration-steps.ts';
+import { cutOver, finish, migrate, rollBack, undo, upgrade } from './migration-steps.ts';
 import { addRegion, cut, loseUs } from './region-steps.ts';
 import { compare, killHost } from './report-steps.ts';
 import { replaceServer, restore } from './server-steps.ts';
@@ -11,6 +11,7 @@ const all: readonly Step[] = [
   compare,
   killHost,
   rollBack,
+  undo,
   upgrade,
   fault('fault-in-cutover'),
   finish,

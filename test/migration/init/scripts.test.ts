@@ -55,6 +55,7 @@ const ways = {
     serverName: 'server.dc1.consul',
     departures: [],
     abroad: [],
+    flags: ['-ca-file=ca.pem'],
   }).steps,
 };
 
@@ -103,7 +104,9 @@ test('a site of any size takes four more commands after `migrate init`', () => {
 
 test.each(Object.entries(ways))('no script has a secret, forces a swap or skips a gate: %s', (_, steps) => {
   for (const { text } of scripts(steps))
-    expect(text).not.toMatch(/the-gossip-key|the-migration-token|-force|-skip|-yes/);
+    expect(text.replace(/^# name_force[^]*?^}$/m, '')).not.toMatch(
+      /the-gossip-key|the-migration-token|-force|-skip|-yes/,
+    );
 });
 
 test.each(Object.entries(ways))('a printed command that sends a file gets no terminal: %s', (_, steps) => {
@@ -146,6 +149,74 @@ test.each([
   const [first] = scripts(inPlace({ ...basis, fields }, []).steps);
   expect(must(first).text.includes('\n  ask_about_firewall 8310 8300\n')).toBe(asks);
 });
+
+/** Runs lines in the place of a script's steps. `grapevine` prints its arguments. */
+function inScript({ text }: Script, lines: string, stdin = ''): Promise<CommandResult> {
+  const cwd = mkdtempSync(join(place, 'run-'));
+  writeFileSync(
+    join(cwd, 'script.sh'),
+    text.replace(/^run .*\n$/m, () => `grapevine() { echo "$*"; }\nsteps() {\n${lines}\n}\nrun\n`),
+  );
+  return runCommand('sh', ['script.sh'], {
+    cwd,
+    stdin,
+    env: { PATH: process.env['PATH'] ?? '', CONSUL_HTTP_TOKEN: 'token' },
+  });
+}
+
+test("every command for separate gateways has the operator's CA, be it printed, run or advised", async () => {
+  const printed = ways.separate.flatMap((step) => printedStep(step, { kind: 'systemd' }).commands);
+  const lines = printed.filter((command) => /grapevine (migrate|acl|catalog|status)/.test(command));
+  for (const script of scripts(ways.separate)) {
+    const { stdout } = await inScript(
+      script,
+      "gateways dc1 status; at_url URL 'acl set-agent-token' dns -; typed dc1 status",
+    );
+    lines.push(...stdout.split('\n').slice(0, 3));
+  }
+  expect(lines.filter((line) => !/-http-addr=\S+ -ca-file=ca\.pem/.test(line))).toEqual([]);
+  expect(lines).toContain('acl set-agent-token -http-addr=URL -ca-file=ca.pem dns -');
+});
+
+test('a script has at most eight logins under way, and reaches every machine', async () => {
+  const { stdout } = await inScript(
+    must(scripts(ways['in place'])[0]),
+    `log() { echo 1 >>log; sleep 0.05; echo -1 >>log; }; in_parallel log $(seq 40)
+    awk '{ now += $1; if (now > most) most = now } END { print NR / 2, most <= 8 }' log`,
+  );
+  expect(stdout).toMatch(/^40 1\n/);
+});
+
+test('a second run changes only the machines that are not done, and asks about a loss that the first has not shown', async () => {
+  // This `on` runs commands here, with /run in the current directory. The first run is interrupted before it shows its loss.
+  const lines = `mkdir run; gateways() { :; }
+    on() { command=$(say "$2" | sed 's|/run/|run/|g'); echo token | sh -c "flock() { :; }; grapevine() { echo moved; return $exit; }; $command"; }
+    facts() { n=0; for each; do n=$((n + 1)); say "$each" | tr , '\\n' >"$work/10.0.0.$n.check"; done; }
+    exit=4; facts 'state joined' 'state joined' 'state joined'
+    (refused() { exit 1; }; take_ports dc1) || true
+    exit=0; facts 'state swapped,unchecked' 'state swapped' 'state joined'
+    take_ports dc1; ls run`;
+  const { stdout, stderr } = await inScript(must(scripts(ways['in place'])[0]), lines, 'y\n');
+  expect([stdout.match(/^10\.0\.0\.\d$|Go on\?|.*\.loss/gm), stderr]).toEqual([
+    ['10.0.0.1', '10.0.0.1', 'Go on?', '10.0.0.3'],
+    '10.0.0.1: moved\n',
+  ]);
+});
+
+test.each(Object.entries(ways))(
+  'no command substitution has a "case" or a comment, which bash 3.2 misreads: %s',
+  (_, steps) => {
+    for (const { text } of scripts(steps)) {
+      const code = text.replace(/^all_machines[^]*?^END$/m, '');
+      for (const { index } of code.matchAll(/\$\((?!\()/g)) {
+        let end = index + 2;
+        for (let depth = 1; depth > 0 && end < code.length; end++)
+          depth += { '(': 1, ')': -1 }[code.charAt(end)] ?? 0;
+        expect(code.slice(index, end)).not.toMatch(/\bcase\b|\s# /);
+      }
+    }
+  },
+);
 
 test('only IP addresses and host names are given to ssh', () => {
   const plain = ['10.0.0.1', 'fd00::1', '::1', 'db-1.example.com'];

@@ -47,7 +47,11 @@ describeAsRoot('a remedy that names sudo', () =>
     test.each([undefined, consulUser])(
       'keeps the token and the CA for the user %s, and prints neither',
       async (uid) => {
-        const env = { PATH: process.env['PATH'], CONSUL_HTTP_TOKEN: 'the-secret', CONSUL_CACERT: 'ca.pem' };
+        const env = {
+          PATH: process.env['PATH'] ?? '',
+          CONSUL_HTTP_TOKEN: 'the-secret',
+          CONSUL_CACERT: 'ca.pem',
+        };
         const tokenBy = async (sudo: string): Promise<string> =>
           (await runCommand('sh', ['-c', `${sudo} printenv CONSUL_HTTP_TOKEN CONSUL_CACERT`], { env }))
             .stdout;
