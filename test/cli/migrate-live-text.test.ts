@@ -135,3 +135,14 @@ test('of a copied key it is said that the source decides it, and no time when it
   expect(lines[2]).toBe('  decided   by Consul: its migration is in phase mirror');
   expect(lines[3]).toContain('as far as it was replicated');
 });
+
+test('a problem of reverse replication is not shown once its rule is back in passthrough', () => {
+  const body = statusOf({
+    reverse: { pending: 0, lagMs: 0, quarantined: 0, lost: false, problem: 'refused' },
+  });
+  const kindsIn = (phase: 'cutover' | 'passthrough'): readonly string[] =>
+    migrationProblems({ ...body, rules: body.rules.map((rule) => ({ ...rule, phase })) }).map(
+      ({ kind }) => kind,
+    );
+  expect([kindsIn('cutover'), kindsIn('passthrough')]).toEqual([['reverse-replication'], []]);
+});
