@@ -55,7 +55,9 @@ export async function runSeed(seed: string, options: RunOptions = {}): Promise<R
   const rng = new Rng(seed);
   const faults = options.mutation?.faults;
   const limits = { ...(faults !== undefined && { faults }), ...options.limits };
-  const plan = { ...planOf(seed, rng.split('plan'), limits), ...options.mutation?.plan };
+  // The stored seeds of the mutations are for runs without staged faults.
+  const changes = options.mutation && { staged: [], ...options.mutation.plan };
+  const plan = { ...planOf(seed, rng.split('plan'), limits), ...changes };
   const mend = options.mutation?.install?.();
   const fleet = new Fleet({
     plan,
