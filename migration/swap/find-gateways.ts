@@ -1,3 +1,4 @@
+import { isIP } from 'node:net';
 import { join } from 'node:path';
 import * as z from 'zod/mini';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
@@ -41,7 +42,7 @@ export async function findGateways(
     if (found.plaintextProblem !== undefined) continue;
     // This sends a token only to a server whose certificate was verified.
     const chosen = await new Gateways(found).choose();
-    if (chosen.isFound) return ok(found);
+    if (chosen.isFound) return ok(await withGateways(config, withJoined(config, candidate, isName)));
     for (const problem of chosen.problems.slice(0, 1)) problems.add(problem);
   }
   if (ofConsul.length === 0)
@@ -62,17 +63,26 @@ export function rememberGateways(config: AgentConfig): void {
   replaceFile(fileOf(config), JSON.stringify(found));
 }
 
-/** With the machines of `retry_join`, at the same port: all servers may have been replaced since. */
+/** With the machines of `retry_join`: all servers may have been replaced since. */
 function remembered(config: AgentConfig): Found | undefined {
-  let found: Found;
   try {
-    found = foundForm.parse(JSON.parse(textOf(fileOf(config))));
+    return withJoined(config, foundForm.parse(JSON.parse(textOf(fileOf(config)))), () => true);
   } catch {
     return undefined;
   }
+}
+
+/** A name leads to a server also after its address has changed, as that of a container does. */
+const isName = (host: string): boolean => isIP(host) === 0;
+
+/** Adds machines of `retry_join`, at the same port. */
+function withJoined(config: AgentConfig, found: Found, isWanted: (host: string) => boolean): Found {
   const [, scheme, port] = /^(https?):.*:(\d+)$/.exec(found.gateways[0] ?? '') ?? [];
   const named = port === undefined ? [] : joinEntries(config).filter((entry) => !isDiscovery(entry));
-  const more = named.map((entry) => `${scheme}://${joinHostPort(hostOf(entry), Number(port))}`);
+  const more = named
+    .map(hostOf)
+    .filter(isWanted)
+    .map((host) => `${scheme}://${joinHostPort(host, Number(port))}`);
   return { ...found, gateways: [...new Set([...found.gateways, ...more])] };
 }
 

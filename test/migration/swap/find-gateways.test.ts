@@ -31,6 +31,13 @@ test.each(['127.0.0.1', '127.0.0.1:8301', 'exec=/bin/echo 127.0.0.1:8301'])(
   },
 );
 
+test("a host keeps the name in retry_join beside the address that Consul's agent knows", async () => {
+  const host = await hostWith('localhost');
+  expect(await findGateways(host, [`127.0.0.1:${host.ports.server}`])).toMatchObject({
+    value: { gateways: [gateway.url, gateway.url.replace('127.0.0.1', 'localhost')] },
+  });
+});
+
 test('a discovery that fails is named', async () => {
   expect(await findGateways(await hostWith('exec=/bin/false'))).toMatchObject({
     error: expect.stringContaining('exec=/bin/false: exit status 1'),
