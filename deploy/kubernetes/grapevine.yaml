@@ -61,6 +61,7 @@ spec:
   sessionAffinity: ClientIP
   ports:
     - { name: http, port: 8500, targetPort: http, protocol: TCP }
+    - { name: https, port: 8501, targetPort: https, protocol: TCP }
     - { name: dns, port: 53, targetPort: dns, protocol: TCP }
     - { name: dns-udp, port: 53, targetPort: dns-udp, protocol: UDP }
 ---

@@ -1,6 +1,12 @@
 import { join } from 'node:path';
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
-import { apiPortsOf, hclOf, settingsBlock, type Departure } from '../consul/rules/agent-settings.ts';
+import {
+  apiPortsOf,
+  hclOf,
+  listensEverywhere,
+  settingsBlock,
+  type Departure,
+} from '../consul/rules/agent-settings.ts';
 import type { Basis, Fleet, NewGateway, Region, Step } from './way.ts';
 import { joinHostPort } from '../../src/kernel/host-port.ts';
 
@@ -65,7 +71,12 @@ export function gatewayFile(
     primary_datacenter: fields('PrimaryDatacenter') || undefined,
     data_dir: '/var/lib/grapevine',
     bind_addr: address,
-    client_addr: hasLocalApi(basis) ? '127.0.0.1' : address,
+    // Commands and health checks on the gateway's own machine ask localhost.
+    client_addr: hasLocalApi(basis)
+      ? '127.0.0.1'
+      : listensEverywhere(fields)
+        ? `${address} 127.0.0.1`
+        : address,
     retry_interval: '2s',
     encrypt: basis.gossipKey,
     'grapevine.region': region.name,
