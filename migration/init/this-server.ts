@@ -4,7 +4,7 @@ import { networkInterfaces, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inNetworks } from '../../compat/config/ip-address.ts';
 import { shellWord } from '../../compat/text/format.ts';
-import type { AgentSelf } from '../consul/rules/agent-settings.ts';
+import { hasImageDataDir, type AgentSelf } from '../consul/rules/agent-settings.ts';
 import { findConsulProcess, supervisionOf, supervisors } from '../swap/consul-process.ts';
 import { argumentsOf, outputOf, statusOf, textOf } from '../swap/processes.ts';
 import { sudoText } from '../swap/user.ts';
@@ -55,7 +55,7 @@ export async function findThisServer({ isServer, fields }: AgentSelf): Promise<T
 /** Why Consul counts as run by a container. From outside, only the data directory of its image tells. */
 export function containerText({ fields }: AgentSelf, here: ThisServer | undefined): string | undefined {
   if (here !== undefined) return here.isInContainer ? 'Consul runs in a container' : undefined;
-  return fields('DataDir') === '/consul/data'
+  return hasImageDataDir(fields)
     ? 'Consul has the data directory of its container image (if it runs in no container, repeat this command on a server)'
     : undefined;
 }

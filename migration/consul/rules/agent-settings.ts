@@ -177,3 +177,13 @@ export function hclOf(value: unknown): string {
   const entries = Object.entries(value).map(([name, each]) => `${JSON.stringify(name)} = ${hclOf(each)}`);
   return `{ ${entries.join(', ')} }`;
 }
+
+/** Whether the agent has the data directory of HashiCorp's or Bitnami's image. From outside, nothing else shows a container. */
+export function hasImageDataDir(shown: Fields): boolean {
+  return /^\/(consul\/data|bitnami\/consul)\/?$/.test(String(shown('DataDir')));
+}
+
+/** Whether the agent's API listens on all addresses of its machine. */
+export function listensEverywhere(shown: Fields): boolean {
+  return ['HTTPAddrs', 'HTTPSAddrs'].some((name) => /tcp:\/\/(0\.0\.0\.0|\[::\]):/.test(String(shown(name))));
+}

@@ -162,7 +162,8 @@ test("from another machine, the data directory of Consul's image tells that it r
       ),
       undefined,
     );
-  expect([of('/consul/data'), of('/opt/consul')]).toEqual([
+  expect([of('/consul/data'), of('/bitnami/consul'), of('/opt/consul')]).toEqual([
+    expect.stringContaining('container image'),
     expect.stringContaining('container image'),
     undefined,
   ]);
