@@ -227,7 +227,8 @@ export const simulatedCases: readonly SimulatedCase[] = [
   },
   {
     gates: ['report-dropped'],
-    cause: (site) => repeat(site, 1500, 'GET', `/v1/kv/${key('1')}`),
+    // Only the comparison of a read that the gateway has served waits for a request to Consul.
+    cause: (site) => repeat(site, 1500, 'GET', `/v1/kv/${key('1')}?stale`),
     remedy: healAndRestart,
   },
   {
