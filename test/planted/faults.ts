@@ -180,12 +180,6 @@ export const plantedFaults: readonly PlantedFault[] = [
     caughtBy: [heldLocks, 'first taken in'],
   },
   {
-    name: 'held locks: back from final, its own earlier writes count as direct ones',
-    file: 'migration/reverse/keys/source-continuity.ts',
-    change: ["rule.history[0]?.phase !== 'final'", 'true'],
-    caughtBy: [heldLocks, 'first taken in'],
-  },
-  {
     name: 'held locks: a lock that is released before the write pause of a rollback is free at Consul',
     file: sourceLocks,
     change: ['if (isFreed) this.#paused.add(key);', ''],

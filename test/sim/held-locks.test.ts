@@ -138,8 +138,8 @@ test('no client of Consul gets a lock that is first taken in `final`, and a roll
     const [ours, late, old] = [await lock.session(other), lock.sessionAtConsul(), `${prefix}old`];
     // Another rule keeps the sessions at Consul.
     await site.order('step', { prefix: '', phase: 'mirror', skip: mostGates, reason: 'a test' });
-    await cutOver();
     await lock.through(other, 'PUT', `/v1/kv/${old}`, 'before');
+    await cutOver();
     await pass(1000);
     await site.step('final');
     for (const each of [key, old]) expect(await lock.acquire(other, ours, each)).toBe('true');
@@ -153,11 +153,27 @@ test('no client of Consul gets a lock that is first taken in `final`, and a roll
     ]);
     await site.step('cutover');
     await pass(3000);
+    // The keeper's writes cannot be told from those of a client of Consul.
+    await site.order('quarantine-drop', { keys: [key, old] });
+    await pass(3000);
     await lock.rollBack();
     expect(atConsul()).toEqual([
       [ours, ours],
       [ours, ours],
     ]);
+  }));
+
+test('a step back from `final` does not overwrite what was written directly at Consul meanwhile', () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver, pass } = scene;
+    const site = new Site(scene);
+    await cutOver();
+    await site.step('final');
+    await lockOf(scene).through(other, 'PUT', `/v1/kv/${key}`, 'at the gateways');
+    fleet.migration.source.put(key, 'direct');
+    await site.step('cutover');
+    await pass(10_000);
+    expect(fleet.migration.source.get(key)).toBe('direct');
   }));
 
 test('a lock from `final` waits for a lock-delay at Consul, and its key leaves there two minutes after its deletion', () =>

@@ -151,8 +151,8 @@ export class SourceContinuity {
     const { gateway, rule, store, isOwn, isMadeHere, onRestored, consul } = this.#options;
     const { prefix, term } = rule;
     // The gateway that made the cutover starts from the term key's index. Any other gateway must assume that Consul's current
-    // state is what the previous owner wrote. So must one that returns from `final`, where it has forgotten its own writes.
-    const isFirst = isMadeHere && rule.history[0]?.phase !== 'final' && store.baseline(prefix)?.term !== term;
+    // state is what the previous owner wrote.
+    const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, consul, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
     await this.#takeContested(why !== undefined);
