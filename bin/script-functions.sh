@@ -239,7 +239,8 @@ loss_question='Check the programs of these sessions. The next change may do the 
 
 # check_step DATACENTER [ADDRESS...]: to be called after each change.
 check_step() {
-  check_status "$1"
+  # A second run would not know the sessions from before this change.
+  (check_status "$1") || { name_losses "$@" || true; exit 1; }
   name_losses "$@" || { ask "$loss_question" && note_sessions "$1"; }
 }
 
@@ -593,18 +594,26 @@ undo_hosts() {
   in_batches "$1" undo_host $(those host "$1" is_in_use)
 }
 
+# A host that was left out may have a light agent, which needs the gateways, also after its next boot.
+check_no_host_is_left() {
+  [ ! -s "$work/unfit" ] ||
+    stop "the gateways keep serving, because these hosts may still use them: $(tr '\n' ' ' <"$work/unfit")
+To give a host up, put # before its line at the top of this script."
+}
+
 undo_servers() {
   is_chosen "$1" || return 0
+  check_no_host_is_left
   title "Giving the client ports back to Consul's servers of $1"
   move_ports "$1" -undo has_ports
 }
 
 stop_gateways() {
   is_chosen "$1" || return 0
+  check_no_host_is_left
   title "Stopping the gateways of $1"
   for server in $(those server "$1" is_in_use); do at "$server" 'systemctl --quiet disable --now grapevine-agent'; done
   [ -n "$(those gateway "$1" is_running)" ] || return 0
-  [ ! -s "$work/unfit" ] || stop "the gateways keep running, because these hosts may still use them: $(tr '\n' ' ' <"$work/unfit")"
   ask "Now point load balancers, name servers, monitors and backup jobs back at Consul. Stop the gateways?"
   # The first one goes last, because a repetition of this script asks it.
   for gateway in $(those gateway "$1" is_running | sed '1!G;h;$!d'); do at "$gateway" 'systemctl --quiet disable --now grapevine'; done

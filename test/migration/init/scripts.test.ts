@@ -203,6 +203,29 @@ test('a second run changes only the machines that are not done, and asks about a
   ]);
 });
 
+test.each(['undo_servers', 'stop_gateways'])(
+  '%s changes no server while a host is left out',
+  async (step) => {
+    const lines = `gateways() { :; }; on() { echo "$1" >>changed; }; trap 'cat changed' EXIT; : >changed
+    for n in 1 2 3; do echo 'state swapped' >"$work/10.0.0.$n.check"; done
+    echo 10.0.1.7 >"$work/unfit"; ${step} dc1`;
+    expect(await inScript(must(scripts(ways['in place'])[2]), `(${lines})`)).toMatchObject({
+      code: 1,
+      stdout: '',
+      stderr: expect.stringContaining('may still use them: 10.0.1.7'),
+    });
+  },
+);
+
+test('a script names the ended sessions also if the operator stops it for a problem of the status', async () => {
+  const lines = `soon() { "$@" >"$work/last"; }; gateways() { [ "$2" != status ]; }
+    echo 'aaaaaaaa 10.0.0.1 "primary"' >"$work/sessions"; check_step dc1; echo goes on`;
+  expect(await inScript(must(scripts(ways['in place'])[1]), lines, 'n\n')).toMatchObject({
+    code: 1,
+    stdout: expect.stringMatching(/have ended.*\n {2}"primary"\n$/),
+  });
+});
+
 test.each(Object.entries(ways))(
   'no command substitution has a "case" or a comment, which bash 3.2 misreads: %s',
   (_, steps) => {
