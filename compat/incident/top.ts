@@ -137,11 +137,14 @@ export function fullCoreNotes(
 }
 
 /** As in reports, accessor IDs and addresses need no permission beyond `operator:read`. */
-function mayName({ rights }: Caller, { type, name }: Counted): boolean {
-  // A name without a slash stands for the keys of the top level, or was cut.
-  if (type === 'prefix')
-    return name.endsWith('/') ? rights.allows('key', name, 'read') : rights.allowsEvery('key', 'read');
-  return type === 'token' || !isNodeName(name) || rights.allows('node', name, 'read');
+function mayName(caller: Caller, { type, name }: Counted): boolean {
+  if (type === 'prefix') return seesPrefix(caller, name);
+  return type === 'token' || !isNodeName(name) || caller.rights.allows('node', name, 'read');
+}
+
+/** Whether the caller may see what is counted under a prefix. One without a slash stands for the keys of the top level, or was cut. */
+export function seesPrefix({ rights }: Caller, prefix: string): boolean {
+  return prefix.endsWith('/') ? rights.allows('key', prefix, 'read') : rights.allowsEvery('key', 'read');
 }
 
 function mostFrequent(all: Counted['requests']): string {

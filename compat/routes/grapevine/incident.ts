@@ -17,7 +17,7 @@ import { usagePrefix } from '../../incident/clients/usage.ts';
 import { sumUsers } from '../../incident/clients/users.ts';
 import type { IncidentPort } from '../../incident/incident-port.ts';
 import { readKeyHistory } from '../../incident/key-history.ts';
-import { fullCoreNotes, sumRecentCounts } from '../../incident/top.ts';
+import { fullCoreNotes, seesPrefix, sumRecentCounts } from '../../incident/top.ts';
 import { failure, json, type ApiRequest, type Reply } from '../../wire/http.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 import type { RouteContext } from '../context.ts';
@@ -180,8 +180,7 @@ const usersRoute = withIncidents(async (request, port) => {
   const used = query.has('prefix')
     ? ({ of: 'prefix', name: usagePrefix(query.get('prefix')) } as const)
     : ({ of: 'token', name: query.get('accessor') } as const);
-  const refusal = used.of === 'prefix' ? lacks(caller, 'key', 'read', query.get('prefix')) : undefined;
-  if (refusal !== undefined) return refusal;
+  if (used.of === 'prefix' && !seesPrefix(caller, used.name)) return denied(caller, 'key', 'read', used.name);
   const users = sumUsers(await port.users(used), caller);
   const described = await descriptionsOf(
     users.Clients.map(({ Token }) => Token),

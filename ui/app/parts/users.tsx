@@ -23,7 +23,7 @@ export function Users(props: Live<UsersBody> & { readonly of: Used; readonly isS
   if (!isSettled) return <p class="hint">Asking who uses it…</p>;
   if (value === undefined) {
     const why = isDenied(problem)
-      ? 'that needs operator:read'
+      ? `that needs operator:read${of === 'prefix' ? ', and key:read for the first three levels of the folder' : ''}`
       : (problem?.text ?? `only the gateways of ${shownDatacenter()} know that`);
     return <p class="hint">It is not known who uses it: {visible(why)}.</p>;
   }
