@@ -120,7 +120,13 @@ export class RunningAgent {
 
   /** Needs no token: Consul has no such endpoint, and Grapevine responds 503 while it is not ready. */
   async isGrapevine(): Promise<boolean> {
-    return [200, 503].includes((await this.#ask('GET', '/v1/grapevine/ready', '')).status);
+    const { status } = await this.#ask('GET', '/v1/grapevine/ready', '');
+    // Both respond so. An undo that took a light agent for Consul's would end it without its registrations.
+    if (status === 429)
+      throw new StartupError(
+        `cannot ask the agent at ${this.address}: it has too many connections from this address. Repeat this command, or raise limits.http_max_conns_per_client`,
+      );
+    return [200, 503].includes(status);
   }
 
   /** Returns who Consul's agent is, and looks for a token that may make it leave. @throws StartupError */
