@@ -29,6 +29,13 @@ beforeAll(async () => {
 });
 afterAll(() => rm(directory, { recursive: true }));
 
+test('a report whose only names are those of bypassing writes is marked as revealed', () => {
+  const bypassed = [{ key: 'payroll/salaries', at: new Date(endMs).toISOString(), deleted: false }];
+  const report = buildReport(syntheticEvidence(), facts({ operations: { ...facts().operations, bypassed } }));
+  expect([good, report].map(({ run }) => run.redaction.mode)).toEqual(['redacted', 'revealed']);
+  expect(reportText(report)).toContain('REVEALED');
+});
+
 /** The report that `migrate compare` writes of two sides where `differ` of 60 keys differ. */
 async function writtenReport(differ: number, reveal = false): Promise<Report> {
   const [source, target] = [new FakeReader(), new FakeReader()];
