@@ -94,7 +94,8 @@ on() (
 
 # change ADDRESS COMMAND [INPUT...]: as `on`. A change is completed even if the script is interrupted, so the next one waits for it.
 change() {
-  changed=$1 locked="exec 2>&1 9>/run/grapevine-script.lock && flock 9 || exit; $2"
+  changed=$1 lock=/run/grapevine-script.lock
+  locked="exec 2>&1; (umask 077 && : >>$lock) && exec 9>$lock && flock 9 || exit; $2"
   shift 2
   on "$changed" "$locked" ${1+"$@"}
 }
@@ -141,10 +142,13 @@ tell() {
 # refused ADDRESS
 refused() { printable <"$work/$1.out" | sed "s/^/$1: /" >&2; }
 
-# name_force ADDRESS FLAG: "grapevine swap" advises -force for a loss, and no script has that flag.
+# name_force ADDRESS FLAG: "grapevine swap" advises -force for a loss, and no script has that flag. sudo would drop the token.
 name_force() {
-  ! grep -q 'To accept the losses' "$work/$1.out" ||
-    say "This script accepts no loss. To accept it yourself, run \"ssh $1 sudo grapevine swap $2 -force\"."
+  grep -q 'To accept the losses' "$work/$1.out" || return 0
+  say 'This script accepts no loss. To accept it yourself, run:'
+  from='echo "$CONSUL_HTTP_TOKEN"'
+  [ -z "${CONSUL_HTTP_TOKEN_FILE:-}" ] || from="cat $(quoted "$CONSUL_HTTP_TOKEN_FILE")"
+  say "  $from | ssh $1 \"sudo sh -c 'read -r CONSUL_HTTP_TOKEN; export CONSUL_HTTP_TOKEN; grapevine swap $2 -force'\""
 }
 
 # at ADDRESS COMMAND [INPUT...]: makes a change, or stops with the reason.
@@ -544,7 +548,7 @@ finish_servers() {
   check_status "$1"
   note_sessions "$1"
   for server in $(those server "$1" is_unfinished); do
-    at "$server" 'grapevine swap -finish'
+    (at "$server" 'grapevine swap -finish') || { name_losses "$1" || true; exit 1; }
     check_step "$1"
   done
 }

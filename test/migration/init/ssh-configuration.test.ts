@@ -37,7 +37,7 @@ describeAsRoot('the scripts of `migrate init`', () =>
         `#!/bin/sh\nmount -t tmpfs none /run && mkdir /run/sshd && mount --bind ${place}/passwd /etc/passwd &&\nexec ${pathOf('sshd')} -i -e -f ${place}/sshd_config\n`,
       );
       write('ssh', `#!/bin/sh\nexec ${pathOf('ssh')} -F ${place}/config "$@"\n`);
-      write('sudo', '#!/bin/sh\nshift\nexec "$@"\n');
+      write('sudo', '#!/bin/sh\n[ "$1" != -n ] || shift\nexec env -i PATH="$PATH" "$@"\n');
       base = `ProxyCommand unshare -m ${place}/server\nIdentityFile ${key}\nIdentityAgent none\nUserKnownHostsFile ${place}/known\nKexAlgorithms curve25519-sha256\n`;
     });
     afterAll(() => rmSync(place, { recursive: true }));
@@ -126,6 +126,18 @@ describeAsRoot('the scripts of `migrate init`', () =>
       const remedy = /put "(.*)" into/.exec(stderr)?.[1];
       expect([code, (await run('on 10.0.0.1 true', `${unknown}\n${remedy}`)).code]).toEqual([255, 0]);
     });
+
+    test.each(['', 'CONSUL_HTTP_TOKEN_FILE=$work/token'])(
+      'print a remedy for a refused loss, which brings the token through sudo %s',
+      async (setting) => {
+        write('grapevine', '#!/bin/sh\necho "got $CONSUL_HTTP_TOKEN for $*"\n');
+        const { stdout } = await run(`printf the-secret >$work/token; ${setting}
+          echo 'To accept the losses' >$work/10.0.0.1.out; name_force 10.0.0.1 -take-ports`);
+        expect(stdout).not.toContain('the-secret');
+        const typed = await runCommand('sh', ['-c', must(stdout.trim().split('\n').at(-1))], { env: env() });
+        expect(typed.stdout).toContain('got the-secret for swap -take-ports -force');
+      },
+    );
 
     test('end their command at the gateways when they are interrupted', async () => {
       write(
