@@ -1,4 +1,4 @@
-// The layering of docs/ARCHITECTURE.md, checked. Arrows point one way; the core does no I/O.
+// The layering of docs/development/ARCHITECTURE.md, checked. Arrows point one way; the core does no I/O.
 const pure =
   '^(src/(kernel|crdt|state|wire|swim|replication|group|node|sharing)|compat/(wire|filter|prepared-query|routes|watch)|migration/((consul|replication|reverse|locks|report)/rules|report/evidence))/';
 

@@ -3,7 +3,7 @@ import { put } from '../test/node/machine.ts';
 import type { QuietFleet } from '../test/sim/lib/quiet-fleet.ts';
 import { makeRegional, regionsOfThree } from '../test/sim/lib/regions.ts';
 
-// `npm run sim -- regions`: counts messages and bytes. docs/performance.md has the bytes.
+// `npm run sim -- regions`: counts messages and bytes. docs/development/benchmarks.md has the bytes.
 
 const command = new Command('npm run sim -- regions')
   .description('Counts the messages and bytes of simulated fleets with a group of three in each region.')

@@ -10,7 +10,7 @@ import { drills } from './drills.ts';
 import { brokenPromises, head, missedGoals, row } from './table.ts';
 import { inNamespaces, missing, namespacesProblem } from './namespaces.ts';
 
-// `npm run drills`: see docs/drills.md.
+// `npm run drills`: see docs/development/drills.md.
 
 const systems = ['grapevine', 'consul'] as const;
 type System = (typeof systems)[number];

@@ -21,7 +21,7 @@ const columns = [
 const line = (cells: readonly (string | number)[]): string => `| ${cells.join(' | ')} |`;
 const seconds = (ms: number | undefined): string => (ms === undefined ? '-' : `${(ms / 1000).toFixed(1)} s`);
 
-/** The table is Markdown, as in docs/drills.md. */
+/** The table is Markdown, as in docs/development/drills.md. */
 export const head = `${line(columns)}\n${line(columns.map(() => '---'))}`;
 
 export function row({ name }: Drill, system: string, outcome: Outcome): string {

@@ -1,4 +1,4 @@
-// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain] [--lag 30s] [--rate 1]`: see docs/performance.md.
+// `npm run bench -- large [--scale 1] [--gateways 3] [--seconds 70] [--plain] [--lag 30s] [--rate 1]`: see docs/development/benchmarks.md.
 
 import { parseArgs } from 'node:util';
 import { LargeDay, type DayFigures, type Usage } from './day.ts';

@@ -1,14 +1,13 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import type { Command } from 'commander';
 import { buildProgram } from '../../cli/main.ts';
 import { projectRoot } from '../support/agent-process.ts';
+import { currentPages } from '../support/manual.ts';
 
 const root = projectRoot();
-const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)].filter((name) =>
-  name.endsWith('.md'),
-);
+const pages = currentPages();
 
 test('every command line of the documents names a command and flags that exist', async () => {
   const problems: string[] = [];

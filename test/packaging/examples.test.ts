@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { parseRules } from '../../compat/acl/rules.ts';
@@ -9,14 +9,13 @@ import { decodeFragment } from '../../compat/config/decode-fragment.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import { defaultThresholds } from '../../migration/report/thresholds.ts';
 import { projectRoot } from '../support/agent-process.ts';
+import { currentPages } from '../support/manual.ts';
 import { describeNeeding } from '../support/tools.ts';
 import { fragmentSchema } from '../../compat/config/config-schema.ts';
 import { keysOf } from '../../compat/config/schema-keys.ts';
 
 const root = projectRoot();
-const pages = ['README.md', ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`)]
-  .filter((name) => name.endsWith('.md'))
-  .map((name) => ({ name, text: readFileSync(join(root, name), 'utf8') }));
+const pages = currentPages().map((name) => ({ name, text: readFileSync(join(root, name), 'utf8') }));
 
 /** What `problemOf` says of each thing that `pattern` finds in a page, named with its page. */
 function problems(

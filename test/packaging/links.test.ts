@@ -1,16 +1,11 @@
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { projectRoot } from '../support/agent-process.ts';
+import { developmentPages, usersPages } from '../support/manual.ts';
 
 const root = projectRoot();
-const pages = [
-  'README.md',
-  'CHANGELOG.md',
-  'CONTRIBUTING.md',
-  'SECURITY.md',
-  ...readdirSync(join(root, 'docs')).map((name) => `docs/${name}`),
-].filter((name) => name.endsWith('.md'));
+const pages = [...usersPages(), 'CONTRIBUTING.md', ...developmentPages()];
 
 test.each(pages)('the links of %s lead somewhere', (page) => {
   const links = [...textOf(page).matchAll(/\]\(([^)\s]+)\)/g)].map(([, to]) => to as string);
@@ -24,9 +19,11 @@ test.each(pages)('a link of %s that is named after a page leads to that page', (
   expect(misnamed.map(([link]) => link)).toEqual([]);
 });
 
-test('the README lists every page', () => {
-  const readme = textOf('README.md');
-  expect(pages.filter((page) => !readme.includes(`](${page})`))).toEqual(['README.md']);
+test('the README lists every page for users, and CONTRIBUTING.md every other page', () => {
+  const unlisted = (index: string, listed: readonly string[]) =>
+    listed.filter((page) => !textOf(index).includes(`](${page})`));
+  expect(unlisted('README.md', [...usersPages(), 'CONTRIBUTING.md'])).toEqual(['README.md']);
+  expect(unlisted('CONTRIBUTING.md', developmentPages())).toEqual([]);
 });
 
 function leadsSomewhere(from: string, to: string): boolean {

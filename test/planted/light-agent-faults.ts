@@ -3,7 +3,7 @@ import type { PlantedFault } from './faults.ts';
 const caughtBy = ['sim/light/seeds', 'under all faults'] as const;
 const attachedNodes = 'src/state/catalog/attached-nodes.ts';
 
-/** Each removes one rule of light agents: see docs/ARCHITECTURE.md. */
+/** Each removes one rule of light agents: see docs/development/ARCHITECTURE.md. */
 export const lightAgentFaults: readonly PlantedFault[] = [
   {
     name: 'light agents: attachments have no generations',

@@ -7,7 +7,7 @@ import { buildChecker } from '../clients/history.ts';
 import { inNamespaces, namespacesProblem } from '../namespaces.ts';
 import { stepNames } from './steps.ts';
 
-// `npm run chaos -- cut`: see docs/drills.md.
+// `npm run chaos -- cut`: see docs/development/drills.md.
 
 const command = new Command('npm run chaos -- cut')
   .description(

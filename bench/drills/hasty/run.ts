@@ -3,7 +3,7 @@ import { consulVersion } from '../../../test/support/real-consul.ts';
 import { HastyOperator } from './operator.ts';
 import { Site } from './site.ts';
 
-// `npm run chaos -- hasty-operator [SEED…]`: a whole migration by an operator who has read nothing. See docs/drills.md.
+// `npm run chaos -- hasty-operator [SEED…]`: a whole migration by an operator who has read nothing. See docs/development/drills.md.
 
 const seeds = process.argv.length > 2 ? process.argv.slice(2) : ['1', '2', '3'];
 

@@ -6,7 +6,7 @@ import { consulVersion } from '../../../test/support/real-consul.ts';
 import { inNamespaces, namespacesProblem } from '../namespaces.ts';
 import type { Cell } from './perform.ts';
 
-// `npm run chaos -- regions`: see docs/drills.md.
+// `npm run chaos -- regions`: see docs/development/drills.md.
 
 const command = new Command('npm run chaos -- regions')
   .description(

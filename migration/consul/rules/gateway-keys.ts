@@ -3,7 +3,7 @@ import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 /** Below this prefix gateways keep keys of their own at Consul. They are not copied, and not compared. */
 export const gatewayKeys = '_gw/';
 
-/** All keys that gateways use at Consul. docs/ARCHITECTURE.md says who writes each of them, and why. */
+/** All keys that gateways use at Consul. docs/development/ARCHITECTURE.md says who writes each of them, and why. */
 export const gatewayKey = {
   /** Is never written. Consul responds to a read of it with the index of all keys. */
   absent: `${gatewayKeys}absent`,
