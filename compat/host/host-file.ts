@@ -1,4 +1,4 @@
-import { UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
+import { UnusableDatabaseError } from '../../src/io/store/sqlite/errors.ts';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import type { Logger } from '../../src/kernel/logger.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';

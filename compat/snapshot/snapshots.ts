@@ -3,7 +3,7 @@ import { rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { plural } from '../text/format.ts';
 import { damage } from '../../src/io/store/sqlite/archive-database.ts';
-import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
+import { schemaVersion } from '../../src/io/store/sqlite/schema.ts';
 import { encode } from '../../src/kernel/codec.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';

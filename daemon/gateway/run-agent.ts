@@ -9,7 +9,7 @@ import { nameProcess } from '../../src/io/host/process-name.ts';
 import { programName } from '../../compat/client/program-name.ts';
 import { openServiceManager } from '../../src/io/host/service-manager.ts';
 import { shortageOf } from '../../src/io/host/shortage.ts';
-import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/open.ts';
+import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/errors.ts';
 import { packageVersion } from '../package-version.ts';
 import type { GatewayOptions, RunningAgent } from './gateway.ts';
 import { sourceStack } from './source-stack.ts';

@@ -20,7 +20,7 @@ import { LiveQueries } from '../../compat/watch/live-queries.ts';
 import { systemPorts } from '../../compat/checks/runner-ports.ts';
 import { Placeholder } from '../../migration/swap/placeholder.ts';
 import { renewMachineAuthorities } from '../../src/io/host/machine-authorities.ts';
-import { fatalDatabaseError } from '../../src/io/store/sqlite/open.ts';
+import { fatalDatabaseError } from '../../src/io/store/sqlite/errors.ts';
 import { assert } from '../../src/kernel/assert.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';

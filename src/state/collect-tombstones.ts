@@ -1,13 +1,12 @@
 import { must } from '../kernel/assert.ts';
-import { isReplicated, Kind } from './kinds.ts';
-import { hasEnded } from './kv/lock-delays.ts';
-import { isUnusedNote } from './kv/lock-terms.ts';
+import { isReplicated } from './kinds.ts';
+import { sweepLockRows, type SweepPosition } from './kv/sweep-lock-rows.ts';
 import type { Row } from './store.ts';
 import type { WriteScope } from './write-scope.ts';
 
 /**
- * Removes tombstones that this gateway has shown for long enough and that every member has received, and lock-delays
- * that have ended.
+ * Removes tombstones that this gateway has shown for long enough and that every member has received. The same
+ * command also runs `sweepLockRows`.
  */
 export interface CollectTombstones {
   readonly kind: 'collect-tombstones';
@@ -32,11 +31,6 @@ export interface Collected {
   readonly next?: SweepPosition;
 }
 
-type SweepPosition = Pick<Row, 'kind' | 'key'>;
-
-/** A command examines this many local rows for each that it may remove. */
-const examinedPerRemoval = 8;
-
 /** `dropped` is called with each removed tombstone of a replicated kind. */
 export function collectTombstones(
   scope: WriteScope,
@@ -51,26 +45,7 @@ export function collectTombstones(
     if (isReplicated(kind)) dropped(must(scope.view.get(kind, key)));
     scope.removeRow(kind, key);
   }
-  const { count, next } = sweepLocalRows(scope, command);
+  const { count, next } = sweepLockRows(scope, command.limit, command.from);
   return { kind: 'collected', count: Math.max(old.length, count), ...(next && { next }) };
 }
 
-/** Removes local rows that are no longer needed. No index finds them, so a series of commands examines all rows of their kinds. */
-function sweepLocalRows(scope: WriteScope, { from, limit }: CollectTombstones): Omit<Collected, 'kind'> {
-  const sweeps: readonly (readonly [Kind, (row: Row) => boolean])[] = [
-    [Kind.lockDelay, (row) => hasEnded(scope, row)],
-    [Kind.lockTerms, (row) => isUnusedNote(scope, row)],
-  ];
-  let [count, left] = [0, examinedPerRemoval * limit];
-  const first = from === undefined ? 0 : sweeps.findIndex(([kind]) => kind === from.kind);
-  for (const [kind, isUnneeded] of sweeps.slice(first)) {
-    for (const row of [...scope.view.range(kind, kind === from?.kind ? from.key : '', undefined, left + 1)]) {
-      if (count === limit || left === 0) return { count, next: { kind, key: row.key } };
-      left -= 1;
-      if (!isUnneeded(row)) continue;
-      scope.removeRow(kind, row.key);
-      count += 1;
-    }
-  }
-  return { count };
-}

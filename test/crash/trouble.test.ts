@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'better-sqlite3';
 import { databaseFile } from '../../src/io/host/data-dir.ts';
-import { schemaVersion } from '../../src/io/store/sqlite/open.ts';
+import { schemaVersion } from '../../src/io/store/sqlite/schema.ts';
 import { takePortBlock, type PortBlock } from '../support/port-block.ts';
 import { Client } from './client.ts';
 import { spawnGateway, untilServing, type Spawned, type SpawnOptions } from './spawned.ts';

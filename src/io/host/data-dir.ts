@@ -5,7 +5,7 @@ import type { OriginId } from '../../crdt/log-entry.ts';
 import { isOriginId } from '../../crdt/log-entry.ts';
 import type { Store } from '../../state/store.ts';
 import { replaceFile } from './replace-file.ts';
-import { UnusableDatabaseError } from '../store/sqlite/open.ts';
+import { UnusableDatabaseError } from '../store/sqlite/errors.ts';
 
 /** Name of the database file in the data directory. */
 export const databaseFile = 'grapevine.db';

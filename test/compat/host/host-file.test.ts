@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'better-sqlite3';
 import { openHostFile } from '../../../compat/host/host-file.ts';
-import { schemaVersion } from '../../../src/io/store/sqlite/open.ts';
+import { schemaVersion } from '../../../src/io/store/sqlite/schema.ts';
 
 let directory: string;
 let file: string;

@@ -19,7 +19,7 @@ import {
   loadOrigin,
 } from '../../../src/io/host/data-dir.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
-import { UnusableDatabaseError } from '../../../src/io/store/sqlite/open.ts';
+import { UnusableDatabaseError } from '../../../src/io/store/sqlite/errors.ts';
 
 const someId = '6a1ab0bd-2d0b-4bd4-ae9c-7b3a2a8f5e10';
 

@@ -11,7 +11,7 @@ import fs, {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fatalDatabaseError } from '../../../src/io/store/sqlite/open.ts';
+import { fatalDatabaseError } from '../../../src/io/store/sqlite/errors.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';

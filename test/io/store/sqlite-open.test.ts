@@ -4,12 +4,8 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import Database from 'better-sqlite3';
-import {
-  applicationId,
-  fatalDatabaseError,
-  schemaVersion,
-  UnusableDatabaseError,
-} from '../../../src/io/store/sqlite/open.ts';
+import { applicationId, schemaVersion } from '../../../src/io/store/sqlite/schema.ts';
+import { fatalDatabaseError, UnusableDatabaseError } from '../../../src/io/store/sqlite/errors.ts';
 import { SqliteStore } from '../../../src/io/store/sqlite/store.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { encode } from '../../../src/kernel/codec.ts';

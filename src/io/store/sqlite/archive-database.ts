@@ -1,6 +1,8 @@
 import Database from 'better-sqlite3';
 import { err, ok, type Result } from '../../../kernel/result.ts';
-import { applicationId, schemaVersion, sqliteProblem, UnusableDatabaseError } from './open.ts';
+import { applicationId, schemaVersion } from './schema.ts';
+import { sqliteProblem } from './open.ts';
+import { UnusableDatabaseError } from './errors.ts';
 import { SqliteStore } from './store.ts';
 
 /**

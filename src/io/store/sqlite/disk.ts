@@ -2,7 +2,9 @@ import { closeSync, fdatasync, fdatasyncSync, fstatSync, ftruncateSync, openSync
 import type Database from 'better-sqlite3';
 import { must } from '../../../kernel/assert.ts';
 import { pageBytes } from './rows.ts';
-import { asSqliteError, schemaVersion, type OpenDatabase } from './open.ts';
+import { asSqliteError } from './errors.ts';
+import { schemaVersion } from './schema.ts';
+import type { OpenDatabase } from './open.ts';
 
 /** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for 3 ms at most. */
 const checkpointPagesDefault = 600;
