@@ -1,12 +1,12 @@
-import { inPlace } from '../../../compat/incident/clients/cut-text.ts';
-import { count } from '../../../compat/text/format.ts';
-import { groupBy } from '../counts.ts';
-import { hostName } from '../../../compat/incident/client-host.ts';
+import { inPlace } from '../../compat/incident/clients/cut-text.ts';
+import { count } from '../../compat/text/format.ts';
+import { groupBy } from '../report/counts.ts';
+import { hostName } from '../../compat/incident/client-host.ts';
 import { constraintsOf } from './constraints.ts';
-import { lockFolders, type HeldFolders, type PlacedRow as Row } from './lock-places.ts';
-import { addUses, noUses, type Usage } from '../../../compat/incident/clients/usage.ts';
+import { lockFolders, type HeldFolders, type PlacedRow as Row } from './lock-regions.ts';
+import { addUses, noUses, type Usage } from '../../compat/incident/clients/usage.ts';
 import { remotePrefixes } from './remote-prefixes.ts';
-import type { UsageSummary } from './usage-model.ts';
+import type { UsageSummary } from '../report/usage/usage-model.ts';
 import { candidatesOf, ownerOf, suggestZones, tiedGroups, type Ownership } from './zone-layout.ts';
 
 /** What one gateway has counted. */

@@ -1,7 +1,7 @@
-import { hostName } from '../../../compat/incident/client-host.ts';
-import { usagePrefix, watches, type UsageRow } from '../../../compat/incident/clients/usage.ts';
-import { forEach, type Steps } from '../../../src/kernel/steps.ts';
-import { groupBy } from '../counts.ts';
+import { hostName } from '../../compat/incident/client-host.ts';
+import { usagePrefix, watches, type UsageRow } from '../../compat/incident/clients/usage.ts';
+import { forEach, type Steps } from '../../src/kernel/steps.ts';
+import { groupBy } from '../report/counts.ts';
 
 // Where locks belong. A leader writes once, often before the gateways were started, so a held lock counts by itself.
 

@@ -1,7 +1,7 @@
-import { groupBy } from '../counts.ts';
+import { groupBy } from '../report/counts.ts';
 import type { Constraints } from './constraints.ts';
-import type { LockFolder, PlacedRow } from './lock-places.ts';
-import type { RemotePrefix } from './usage-model.ts';
+import type { LockFolder, PlacedRow } from './lock-regions.ts';
+import type { RemotePrefix } from '../report/usage/usage-model.ts';
 
 // Which prefixes the suggested zones leave outside a region that needs their owner, and why. `grapevine status` names the same ones
 // as the cost of a cut.

@@ -1,4 +1,4 @@
-import { parentPrefix, type Tie } from '../../../compat/incident/clients/usage.ts';
+import { parentPrefix, type Tie } from '../../compat/incident/clients/usage.ts';
 
 /** Writes under a prefix that came in through one gateway, from clients that are now in `region`. */
 export interface Writes {

@@ -1,17 +1,17 @@
 import { describe, expect, test } from '@jest/globals';
-import { callerWith } from '../../../../compat/acl/access-control.ts';
-import { authorizerOf } from '../../../../compat/acl/authorizer.ts';
-import { seededChance } from '../../../../migration/report/evidence/statistics.ts';
-import { countKeyRequest } from '../../../../compat/incident/clients/count-request.ts';
-import { summarizeUsage } from '../../../../migration/report/usage/summarize.ts';
-import { ClientCounts } from '../../../../compat/incident/clients/client-counts.ts';
-import { savedUsageForm } from '../../../../compat/incident/clients/saved-usage.ts';
-import { rowsMax, tiesMax } from '../../../../compat/incident/clients/usage.ts';
-import { heldFolders, type PlacedLock } from '../../../../migration/report/usage/lock-places.ts';
-import { atOnce } from '../../../../src/kernel/steps.ts';
-import { leftLines, usageLines } from '../../../../migration/report/usage/usage-text.ts';
-import type { Ownership } from '../../../../migration/report/usage/zone-layout.ts';
-import { apiRequest } from '../../../support/state.ts';
+import { callerWith } from '../../../compat/acl/access-control.ts';
+import { authorizerOf } from '../../../compat/acl/authorizer.ts';
+import { seededChance } from '../../../migration/report/evidence/statistics.ts';
+import { countKeyRequest } from '../../../compat/incident/clients/count-request.ts';
+import { summarizeUsage } from '../../../migration/zones/summarize.ts';
+import { ClientCounts } from '../../../compat/incident/clients/client-counts.ts';
+import { savedUsageForm } from '../../../compat/incident/clients/saved-usage.ts';
+import { rowsMax, tiesMax } from '../../../compat/incident/clients/usage.ts';
+import { heldFolders, type PlacedLock } from '../../../migration/zones/lock-regions.ts';
+import { atOnce } from '../../../src/kernel/steps.ts';
+import { leftLines, usageLines } from '../../../migration/report/usage/usage-text.ts';
+import type { Ownership } from '../../../migration/zones/zone-layout.ts';
+import { apiRequest } from '../../support/state.ts';
 
 const regions = new Map([
   ['eu-1', 'eu'],

@@ -1,7 +1,7 @@
-import { parentPrefix, type Tie } from '../../../compat/incident/clients/usage.ts';
-import { groupBy } from '../counts.ts';
-import { clientId, commonFolder, strayWritesMax, type LockFolder, type PlacedRow } from './lock-places.ts';
-import type { UsageSummary } from './usage-model.ts';
+import { parentPrefix, type Tie } from '../../compat/incident/clients/usage.ts';
+import { groupBy } from '../report/counts.ts';
+import { clientId, commonFolder, strayWritesMax, type LockFolder, type PlacedRow } from './lock-regions.ts';
+import type { UsageSummary } from '../report/usage/usage-model.ts';
 import { ownerOf, type LayoutInput, type Ownership } from './zone-layout.ts';
 
 // What a layout of zones must keep, besides the ties that were seen: programs stay whole, locks go with their holders, and a lock
