@@ -1,5 +1,7 @@
 import type { Zones } from '../src/state/zones/zones.ts';
+import { AclRequests } from './acl/acl-requests.ts';
 import { serveSettings } from './fleet/fleet-settings.ts';
+import { OtherDatacenters } from './fleet/other-datacenters.ts';
 import type { SessionStrategy } from './locks/session-pairs.ts';
 import { isFinished } from './ports/is-over.ts';
 import { writesToConsul, type MigrationPart, type PartContext } from './ports/parts.ts';
@@ -25,10 +27,12 @@ export interface ClientRequestsParts {
 /** The part of a migration that answers clients. Without `migration.source` it refuses what Consul would answer. */
 export class ClientRequests implements MigrationPart {
   readonly interceptor: PhaseInterceptor;
+  readonly acls: AclRequests;
   readonly intents: IntentLog;
   /** Undefined: this gateway has no `migration.source`, or is a trial. */
   readonly dual: DualWriter | undefined;
   readonly #context: PartContext;
+  readonly #others: OtherDatacenters;
 
   constructor(context: PartContext, { pauses, zones, sessions, events }: ClientRequestsParts) {
     const { gateway } = context;
@@ -37,21 +41,28 @@ export class ClientRequests implements MigrationPart {
     serveSettings(context, () => gateway.clock.monoMs() - this.interceptor.lastTokenlessMs < anonymousMs);
     serveRuleTerms(gateway, context.phases, pauses);
     this.dual = writesToConsul(context) ? new DualWriter(context, this.intents, zones) : undefined;
+    this.#others = new OtherDatacenters(context);
+    this.acls = new AclRequests(context, this.#others);
     this.interceptor = new PhaseInterceptor(context, {
       pauses,
       sessions,
       events,
       dual: this.dual,
+      acls: this.acls,
     });
   }
 
   start(): void {
     this.intents.load();
+    this.acls.pause.start();
+    this.#others.start();
     this.interceptor.start();
     this.dual?.repairer.start();
   }
 
   async stop(): Promise<void> {
+    void this.acls.pause.stop();
+    this.#others.stop();
     this.interceptor.stop();
     await this.dual?.repairer.stop();
     await this.dual?.settled();

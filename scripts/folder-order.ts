@@ -8,7 +8,7 @@ const order: Readonly<Record<string, string>> = {
   compat:
     'wire text filter watch events connections cloud-join proxy prepared-query checks config client fleet agent acl light incident routes http dns snapshot sharing host',
   migration:
-    'ports consul terminal calls report zones acl reverse replication fleet locks dual-write once gates hosts swap init routing steps operators assess',
+    'ports consul terminal calls report zones acl reverse replication fleet locks dual-write once gates hosts snapshots swap init routing steps operators assess',
 };
 
 /** The files that may import upwards all the same, and what. */

@@ -33,7 +33,7 @@ export const aclPauseOrder = z.strictObject({
   skipsSecondaries: z.boolean().default(false),
 });
 
-/** See ../routing/global-acl-writes.ts. */
+/** See ./global-acl-writes.ts. */
 interface Secondaries {
   /** Global writes with `?dc=` to which Consul has not responded. */
   readonly forwardingAbroad: number;

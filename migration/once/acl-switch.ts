@@ -156,7 +156,7 @@ export async function directChanges(
     const hasExpired = (entry: JsonObject): boolean =>
       Date.parse(textOf(entry, 'ExpirationTime')) <= clock.fleetMs() + 5000;
     const lacking: string[] = [];
-    // In a federation the gateways write to Consul too (../routing/acls-for-secondaries.ts).
+    // In a federation the gateways write to Consul too (../acl/acls-for-secondaries.ts).
     const agrees = async (
       name: ListChanges['name'],
       entry: JsonObject,

@@ -231,7 +231,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
             withConsul((own) => readHostFacts(own, order)),
           ),
     ),
-    'acl-pause': checked(aclPauseOrder, (order) => requests.interceptor.aclPause.order(order)),
+    'acl-pause': checked(aclPauseOrder, (order) => requests.acls.pause.order(order)),
     'report-restart': checked(restartOrder, (order) => report.restart(order)),
     'report-probe': checked(probeOrder, (order) => report.probe(order)),
     'quarantine-drop': checked(keepHereOrder, ({ keys, fromConsul }, asked) =>
@@ -323,7 +323,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     panicHere(phases, parts.panicked, prefix);
     return {};
   });
-  serve(gateway, calls.usedEndpoints, () => requests.interceptor.unsupportedEndpoints);
+  serve(gateway, calls.usedEndpoints, () => requests.interceptor.unsupported.counts);
   serve(gateway, calls.endpointHosts, () => requests.interceptor.unsupported.hosts);
   serve(gateway, calls.head, async () => ({ groupHeads: await groupHeads(gateway), ...gateway.ownHead() }));
   serve(gateway, calls.gateFacts, ({ of, prefix }) => ownGateFacts(context, parts, of, prefix));

@@ -6,7 +6,7 @@ import type { StepRefusal } from './authority-move.ts';
 
 /**
  * Why a secondary cannot roll back: its Consul replicates ACLs from the primary's Consul, which gets no revocation after the import
- * there. Every gateway of a secondary stores the primary's write pause before that import (../routing/global-acl-writes.ts).
+ * there. Every gateway of a secondary stores the primary's write pause before that import (../acl/global-acl-writes.ts).
  */
 export async function primaryImportRefusal({
   gateway,

@@ -73,7 +73,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'an archive of one side is given for both',
-    file: 'migration/routing/phase-interceptor.ts',
+    file: 'migration/snapshots/snapshot-requests.ts',
     change: ['if (authorities.size === 1)', 'if (true)'],
     caughtBy: ['migration/routing/phase-interceptor', 'no archive'],
   },

@@ -84,7 +84,7 @@ export function openReportFacts(
     const last = parts.rehearsals.last();
     const startMs = parts.windowStartMs(prefix);
     const before = parts.refusedBefore(startMs);
-    const refused = Object.entries(parts.requests.interceptor.unsupportedEndpoints);
+    const refused = Object.entries(parts.requests.interceptor.unsupported.counts);
     const lags = copier.isHere ? lagsBelow(prefix, startMs) : [];
     const bypass = parts.bypass.bypass(prefix, startMs);
     const quarantined = contestedBelow(prefix);

@@ -244,10 +244,10 @@ test('an unknown path is not counted if Consul responds with 404, as the gateway
   source.bend = () => ({ status: 404, body: '' });
   expect((await get('/v1/operator/license')).status).toBe(404);
   const { interceptor } = migrating.requests;
-  expect(interceptor.unsupportedEndpoints['GET /v1/operator/license']).toBeUndefined();
+  expect(interceptor.unsupported.counts['GET /v1/operator/license']).toBeUndefined();
   source.bend = () => ({ status: 200, body: '{}' });
   await get('/v1/operator/license');
-  expect(interceptor.unsupportedEndpoints['GET /v1/operator/license']).toBe(1);
+  expect(interceptor.unsupported.counts['GET /v1/operator/license']).toBe(1);
 });
 
 test('endpoints that a gateway lacks go to the source during a migration, and are counted', async () => {
@@ -258,7 +258,7 @@ test('endpoints that a gateway lacks go to the source during a migration, and ar
   const posted = await migrating.http.request('/v1/peering/token', { method: 'POST', body: '{"a":1}' });
   expect(posted.status).toBe(200);
   expect(source.seen.at(-1)?.body).toBe('{"a":1}');
-  expect(migrating.requests.interceptor.unsupportedEndpoints).toMatchObject({
+  expect(migrating.requests.interceptor.unsupported.counts).toMatchObject({
     'GET /v1/config/': 1,
     'GET /v1/peerings': 2,
     'POST /v1/peering/token': 1,

@@ -5,7 +5,7 @@ import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import { followOfAcls } from '../../src/state/sharing/settings.ts';
-import { SourceTokens } from '../acl/source-tokens.ts';
+import { SourceTokens } from './source-tokens.ts';
 import type { OtherDatacenters } from '../fleet/other-datacenters.ts';
 import { heardDatacenters } from '../ports/heard-datacenters.ts';
 import type { PartContext } from '../ports/parts.ts';

@@ -19,7 +19,7 @@ import type { PartContext } from '../ports/parts.ts';
 //
 // Promise: no gateway of any datacenter acknowledges such a write that the import lacks.
 //
-// Mechanism: the primary's write pause (../acl/acl-pause.ts) counts only when every gateway of the secondaries has stored it.
+// Mechanism: the primary's write pause (./acl-pause.ts) counts only when every gateway of the secondaries has stored it.
 //
 //     primary:     pause on         import                                 or: pause off
 //     secondary:   hold, confirm    refuse, until its own import               forward the held writes to Consul

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { json, type Reply } from '../../../compat/wire/http.ts';
 import type { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
-import { worseHealth } from '../../../migration/routing/autopilot-health.ts';
+import { worseHealth } from '../../../migration/hosts/autopilot-health.ts';
 import { apiRequest } from '../../support/state.ts';
 
 /** A tolerance of a healthy side; `lost`: it has lost one of three servers; `down`: it does not respond. */
