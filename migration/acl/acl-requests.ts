@@ -48,7 +48,10 @@ export class AclRequests {
 
   /** Delays or refuses a write of global ACLs that the primary datacenter's import would lack. */
   #unlessLost(asked: RoutedRequest, sides: Sides, route: () => Routed): Routed {
-    return { kind: 'deferred', reply: this.#globalWrites.forward(asked, () => sides.respond(asked, route())) };
+    return {
+      kind: 'deferred',
+      reply: this.#globalWrites.forward(asked, () => sides.respond(asked, route())),
+    };
   }
 
   #write(asked: RoutedRequest, sides: Sides): Routed {

@@ -18,7 +18,12 @@ import type { RouteContext } from '../../compat/routes/context.ts';
 import { isOtherDatacenter } from '../../compat/routes/datacenter.ts';
 import type { Route } from '../../compat/routes/route.ts';
 import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
-import { authorityOf, isCompared, type MigrationKind, type PhaseRule } from '../../src/state/migration/phases.ts';
+import {
+  authorityOf,
+  isCompared,
+  type MigrationKind,
+  type PhaseRule,
+} from '../../src/state/migration/phases.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import type { DualWriter } from '../dual-write/dual-writer.ts';

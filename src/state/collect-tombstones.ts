@@ -48,4 +48,3 @@ export function collectTombstones(
   const { count, next } = sweepLockRows(scope, command.limit, command.from);
   return { kind: 'collected', count: Math.max(old.length, count), ...(next && { next }) };
 }
-

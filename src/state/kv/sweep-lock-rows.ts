@@ -13,7 +13,11 @@ const examinedPerRemoval = 8;
  * Removes up to `limit` local rows of locks that are no longer needed: lock-delays that have ended, and unused notes of lock terms.
  * No index finds them, so a series of calls examines all rows of these kinds. Each call starts at the `next` of the one before.
  */
-export function sweepLockRows(scope: WriteScope, limit: number, from?: SweepPosition): { readonly count: number; readonly next?: SweepPosition } {
+export function sweepLockRows(
+  scope: WriteScope,
+  limit: number,
+  from?: SweepPosition,
+): { readonly count: number; readonly next?: SweepPosition } {
   const sweeps: readonly (readonly [Kind, (row: Row) => boolean])[] = [
     [Kind.lockDelay, (row) => hasEnded(scope, row)],
     [Kind.lockTerms, (row) => isUnusedNote(scope, row)],

@@ -65,4 +65,3 @@ export function asSqliteError({ code, message }: NodeJS.ErrnoException): Error {
   const isFull = code === 'ENOSPC' || code === 'EDQUOT';
   return Object.assign(new Error(message), { code: isFull ? 'SQLITE_FULL' : 'SQLITE_IOERR_FSYNC' });
 }
-

@@ -144,4 +144,3 @@ function expectWhole(db: Database.Database, file: string): void {
     throw new UnusableDatabaseError(`${file} is damaged (${check}): ${remedyForDamage}`);
   }
 }
-

@@ -136,4 +136,3 @@ export function addLiveIndexes(db: Database.Database): void {
     if (family !== 'SQLITE_FULL' && family !== 'SQLITE_IOERR') throw error;
   }
 }
-
