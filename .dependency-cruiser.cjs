@@ -3,7 +3,7 @@ const pure =
   '^(src/(kernel|crdt|state|wire|swim|replication|group|node|sharing)|compat/(wire|filter|prepared-query|routes|watch)|migration/((consul|replication|reverse|locks|report)/rules|report/evidence))/';
 
 /** The folders of a migration that know its phases, and tell the others what to do. */
-const deciding = 'routing|dual-write|steps|gates|acl|fleet|operators';
+const deciding = 'routing|snapshots|dual-write|steps|gates|acl|fleet|operators';
 
 /** Belongs to the process, as the event loop does, and not to a gateway. */
 const scheduler = '^src/runtime/scheduler';
@@ -110,25 +110,25 @@ module.exports = {
       severity: 'error',
       comment: 'All folders of a migration stand on the client of Consul and on the ports.',
       from: { path: '^migration/(consul|ports|terminal)/' },
-      to: { path: `^migration/(${deciding}|replication|once|reverse|locks|report|swap)/` },
+      to: { path: `^migration/(${deciding}|replication|once|reverse|locks|report|zones|swap)/` },
     },
     {
       name: 'replication-knows-no-neighbour',
       severity: 'error',
       from: { path: '^migration/(replication|once)/' },
-      to: { path: `^migration/(${deciding}|reverse|locks|report)/` },
+      to: { path: `^migration/(${deciding}|reverse|locks|report|zones)/` },
     },
     {
       name: 'reverse-knows-no-neighbour',
       severity: 'error',
       from: { path: '^migration/reverse/' },
-      to: { path: `^migration/(${deciding}|replication|once|report)/` },
+      to: { path: `^migration/(${deciding}|replication|once|report|zones)/` },
     },
     {
       name: 'report-knows-no-neighbour',
       severity: 'error',
       comment: 'What measures moves no key.',
-      from: { path: '^migration/report/' },
+      from: { path: '^migration/(report|zones)/' },
       to: { path: `^migration/(${deciding}|replication|once|reverse|locks)/` },
     },
     {
