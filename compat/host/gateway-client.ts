@@ -25,7 +25,7 @@ import {
   type Sent,
   type WholeRequest,
 } from '../http/multiplex/client.ts';
-import { connectTarget, requestBytesMax, type Lane } from '../http/multiplex/frames.ts';
+import { connectTarget, requestBytesMax, type ConnectionKind } from '../http/multiplex/frames.ts';
 import { ReceivedVersions } from '../http/multiplex/versions.ts';
 import { passedHeaders } from '../proxy/replies.ts';
 import { framedHeaders, type UpstreamRequest } from '../proxy/upstream-request.ts';
@@ -51,7 +51,7 @@ export class GatewayClient implements GatewayCalls {
   #pools = newPools({});
   readonly #versions = new ReceivedVersions();
   /** The gateways that have responded, with the connections to them. */
-  readonly #multiplexed = new Map<string, Partial<Record<Lane | 'signs', MultiplexClient>>>();
+  readonly #multiplexed = new Map<string, Partial<Record<ConnectionKind | 'signs', MultiplexClient>>>();
   /** What carries clients' requests now, with the gateway at its other end. */
   readonly #carriers = new Map<Socket | http.ClientRequest, string>();
 
@@ -98,11 +98,16 @@ export class GatewayClient implements GatewayCalls {
   forward(gateway: string, request: UpstreamRequest): Call {
     const connections = this.#multiplexed.get(gateway);
     if (connections === undefined || !fitsFrame(request)) return this.#send(gateway, request, 'clients');
-    const lane = request.blocksMs === undefined ? 'short' : 'blocking';
+    const connectionKind = request.blocksMs === undefined ? 'short' : 'blocking';
     // On a slow link, a renewal would wait behind the megabytes of other responses.
-    const use = lane === 'short' && signOfLife(request.method, request.path) !== undefined ? 'signs' : lane;
+    const use =
+      connectionKind === 'short' && signOfLife(request.method, request.path) !== undefined
+        ? 'signs'
+        : connectionKind;
     const held = connections[use];
-    return (held?.isUsable === true ? held : (connections[use] = this.#connect(gateway, lane))).send(request);
+    return (
+      held?.isUsable === true ? held : (connections[use] = this.#connect(gateway, connectionKind))
+    ).send(request);
   }
 
   /** Blocking queries can wait for their connection. */
@@ -125,9 +130,12 @@ export class GatewayClient implements GatewayCalls {
       if (to === gateway) carrier.setTimeout(silentMs, () => carrier.destroy());
   }
 
-  #connect(gateway: string, lane: Lane): MultiplexClient {
+  #connect(gateway: string, connectionKind: ConnectionKind): MultiplexClient {
     const connection = new MultiplexClient(this.#versions);
-    const request = this.#request(gateway, 'once', { method: 'CONNECT', path: connectTarget(lane) });
+    const request = this.#request(gateway, 'once', {
+      method: 'CONNECT',
+      path: connectTarget(connectionKind),
+    });
     const late = setTimeout(() => request.destroy(new Error('no response in time')), answerMsMax).unref();
     request.on('error', (error: NodeJS.ErrnoException) =>
       connection.failed(error.message || String(error.code)),

@@ -172,7 +172,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
   const carryOut = (effect: AdapterEffect): void => {
     switch (effect.kind) {
       case 'send':
-        transports[effect.pool]?.send(effect.to, effect.lane, encoded(effect.message), effect.bulk);
+        transports[effect.pool]?.send(effect.to, effect.channel, encoded(effect.message), effect.bulk);
         return;
       case 'member':
         logMember(log, effect.pool, effect.change);

@@ -24,23 +24,23 @@ export function nextStamp(highest: number, nowUs: number): Stamp {
   return (least % 2 === 0 ? least : least + 1) as Stamp;
 }
 
-/** The servers of a group have the lanes below `seatLanes`, each its own. Other gateways share the rest. */
-export const [seatLanes, lanes] = [5, 10];
+/** The servers of a group have the index suffixes below `seatSuffixCount`, each its own. Other gateways share the rest. */
+export const [seatSuffixCount, suffixCount] = [5, 10];
 
 /**
  * The index under which a gateway shows a change whose stamp it cannot show, because clients have already seen a higher index. So
- * the indexes that a gateway shows only rise. The last digits name the gateway's lane (`index % 20 === 2 * lane + 1`), so two
- * servers of a group never give one index to different versions of a key.
+ * the indexes that a gateway shows only rise. Its last digits are the gateway's *index suffix* (`index % 20 === 2 * indexSuffix +
+ * 1`), so two servers of a group never give one index to different versions of a key.
  */
-export function freshIndex(highestShown: number, nowUs: number, lane: number): GatewayIndex {
+export function freshIndex(highestShown: number, nowUs: number, indexSuffix: number): GatewayIndex {
   const least = Math.max(highestShown + 1, nowUs);
-  const period = 2 * lanes;
-  return (least + ((period + 2 * lane + 1 - (least % period)) % period)) as GatewayIndex;
+  const period = 2 * suffixCount;
+  return (least + ((period + 2 * indexSuffix + 1 - (least % period)) % period)) as GatewayIndex;
 }
 
-/** The lane of the gateway that made a fresh index. */
-export function laneOfIndex(index: number): number {
-  return ((index % (2 * lanes)) - 1) / 2;
+/** The index suffix of the gateway that made a fresh index. */
+export function suffixOfIndex(index: number): number {
+  return ((index % (2 * suffixCount)) - 1) / 2;
 }
 
 /** A time in 2005, in microseconds. Lower indexes are those of a source Consul, copied. */

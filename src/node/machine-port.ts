@@ -9,7 +9,7 @@ import type { Endpoint } from '../wire/endpoint.ts';
 import type { GroupSettings } from './groups/group-forming.ts';
 import type { CallResult } from './requests/calls.ts';
 import type { Confirmation } from './requests/confirmation.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 import type { Message } from './message.ts';
 import type { Replica } from './replica/replica.ts';
 import type { CallService, LogPosition } from './requests/rpc-messages.ts';
@@ -149,7 +149,7 @@ export type Effect =
       readonly kind: 'send';
       readonly pool: Pool;
       readonly to: Endpoint;
-      readonly lane: Lane;
+      readonly channel: Channel;
       /** Large, and may wait behind other messages. */
       readonly bulk: boolean;
       readonly message: Message;

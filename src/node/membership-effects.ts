@@ -5,8 +5,8 @@ import type { Effect, Pool } from './machine-port.ts';
 export function membershipEffect(pool: Pool, effect: SwimEffect): Effect | undefined {
   switch (effect.kind) {
     case 'send': {
-      const { to, lane, message } = effect;
-      return { kind: 'send', pool, to, lane, bulk: false, message: { family: 'swim', body: message } };
+      const { to, channel, message } = effect;
+      return { kind: 'send', pool, to, channel, bulk: false, message: { family: 'swim', body: message } };
     }
     case 'event':
       return { kind: 'member', pool, change: effect };

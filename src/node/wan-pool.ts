@@ -36,7 +36,7 @@ export class WanPool {
           kind: 'send',
           pool: 'wan',
           to,
-          lane: 'stream',
+          channel: 'stream',
           bulk: false,
           message: { family: 'rpc', body },
         }),

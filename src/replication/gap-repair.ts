@@ -203,7 +203,7 @@ export class GapRepair {
     const [first, last] = [entries[0], entries.at(-1)];
     if (first === undefined || last === undefined) return;
     stats.wantsAnswered += 1;
-    for (const { dots, bytes, lane } of chunked(entries)) {
+    for (const { dots, bytes, channel } of chunked(entries)) {
       const { origin } = message;
       const context = contextOf(log, origin, dots);
       const reply = {
@@ -212,9 +212,9 @@ export class GapRepair {
         dots,
         context,
       };
-      const bulk = lane === 'stream';
-      const way = message.isAwaited === true ? 'stream' : lane;
-      outbox.send('repair', { kind: 'send', to: from, lane: way, bulk, message: reply }, bytes, nowMs);
+      const bulk = channel === 'stream';
+      const way = message.isAwaited === true ? 'stream' : channel;
+      outbox.send('repair', { kind: 'send', to: from, channel: way, bulk, message: reply }, bytes, nowMs);
     }
     broadcast.sentInRepair(message.by, message.origin, first.seq, last.seq, nowMs);
   }

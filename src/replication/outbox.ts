@@ -1,7 +1,7 @@
 import type { OriginId } from '../crdt/log-entry.ts';
 import { TokenBucket } from '../kernel/token-bucket.ts';
 import type { Endpoint } from '../wire/endpoint.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 import type { ReplicationMessage } from './messages.ts';
 
 /** What a message is sent for. Each class has a budget of its own, so that repairs never delay new writes. */
@@ -9,7 +9,7 @@ export type TrafficClass = 'write' | 'repair' | 'resync';
 
 /**
  * What replication wants done once the step is on disk.
- * - `send`: send a message over that lane; `bulk` messages may wait behind others;
+ * - `send`: send a message over that channel; `bulk` messages may wait behind others;
  * - `behind`: peers know more of this gateway's log than its database does, or know other entries under its seqs. The
  *   database is a restored backup: go on under a new origin before anything else is logged.
  */
@@ -17,7 +17,7 @@ export type ReplicationEffect =
   | {
       readonly kind: 'send';
       readonly to: Endpoint;
-      readonly lane: Lane;
+      readonly channel: Channel;
       readonly bulk: boolean;
       readonly message: ReplicationMessage;
     }
@@ -86,8 +86,8 @@ export class Outbox {
   }
 
   /** Sends a small message that is not worth a budget: an acknowledgement or a question. */
-  sendNow(to: Endpoint, lane: Lane, message: ReplicationMessage): void {
-    this.#effects.push({ kind: 'send', to, lane, bulk: false, message });
+  sendNow(to: Endpoint, channel: Channel, message: ReplicationMessage): void {
+    this.#effects.push({ kind: 'send', to, channel, bulk: false, message });
   }
 
   push(effect: ReplicationEffect): void {

@@ -1,6 +1,6 @@
 import type { ReplicatedRecord } from '../crdt/log-entry.ts';
 import type { EntryBody } from './message-parts.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 
 // Estimates of encoded sizes, cheap and a little high. A wrong one does no harm: a message that does not fit a packet
 // goes over the stream.
@@ -42,7 +42,7 @@ export function bodyBytes(body: EntryBody): number {
 export interface Chunk {
   readonly dots: readonly EntryBody[];
   readonly bytes: number;
-  readonly lane: Lane;
+  readonly channel: Channel;
 }
 
 /**
@@ -53,7 +53,7 @@ export function chunked(entries: readonly EntryBody[]): readonly Chunk[] {
   const sizes = entries.map(bodyBytes);
   const total = sizes.reduce((sum, size) => sum + size, 0);
   if (total + dotsHeaderBytes <= packetBytes)
-    return [{ dots: entries, bytes: total + dotsHeaderBytes, lane: 'packet' }];
+    return [{ dots: entries, bytes: total + dotsHeaderBytes, channel: 'packet' }];
   const many = total > streamBytesMin;
   const bytesMax = many ? streamChunkBytes : packetBytes;
   const chunks: Chunk[] = [];
@@ -63,8 +63,8 @@ export function chunked(entries: readonly EntryBody[]): readonly Chunk[] {
   for (let i = 0; i <= entries.length; i++) {
     const size = sizes[i];
     if (i > first && (size === undefined || bytes + size > bytesMax || records >= recordsPerStep)) {
-      const lane = many || bytes > packetBytes ? 'stream' : 'packet';
-      chunks.push({ dots: entries.slice(first, i), bytes, lane });
+      const channel = many || bytes > packetBytes ? 'stream' : 'packet';
+      chunks.push({ dots: entries.slice(first, i), bytes, channel });
       first = i;
       bytes = dotsHeaderBytes;
       records = 0;

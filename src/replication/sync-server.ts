@@ -87,7 +87,7 @@ export class SyncServer {
       {
         kind: 'send',
         to: from,
-        lane: bytes > packetBytes ? 'stream' : 'packet',
+        channel: bytes > packetBytes ? 'stream' : 'packet',
         bulk: false,
         message: {
           kind: 'sync-vector',
@@ -162,7 +162,7 @@ export class SyncServer {
       {
         kind: 'send',
         to: from,
-        lane: small ? 'packet' : 'stream',
+        channel: small ? 'packet' : 'stream',
         bulk: true,
         message: { kind: 'sync-page', id: message.id, whole, groups, context },
       },
@@ -175,7 +175,7 @@ export class SyncServer {
     if (!this.#admit(message.by, message.id, from, now.monoMs)) return;
     for (const page of must(this.#served.get(message.by)).pages.after(message.id, message.from)) {
       const { reply, bytes } = packPage(message.id, page, this.#log);
-      const effect = { kind: 'send', to: from, lane: 'stream', bulk: true, message: reply } as const;
+      const effect = { kind: 'send', to: from, channel: 'stream', bulk: true, message: reply } as const;
       this.#outbox.send('resync', effect, bytes, now.monoMs);
     }
   }

@@ -3,7 +3,7 @@ import { TimerQueue } from '../kernel/timer-queue.ts';
 import { hashText } from './hash.ts';
 import type { EntryBody, OriginRanges } from './message-parts.ts';
 import { unsigned, type DotsMessage } from './messages.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 import type { Flow, Flows, Pace, Run } from './flows.ts';
 import type { Outbox } from './outbox.ts';
 import type { Links } from './links.ts';
@@ -36,7 +36,7 @@ interface Sending {
   readonly message: DotsMessage;
   readonly writerId: string;
   readonly bytes: number;
-  readonly lane: Lane;
+  readonly channel: Channel;
   readonly targets: Target[];
   /** Targets that are not done. */
   open: number;
@@ -167,7 +167,7 @@ export class TreeBroadcast {
         if (who === undefined) continue;
         const link = this.#links.open(who.id);
         if (target.far?.pace === 'queued') target.far.flow.delivered(target.sentAtMs, nowMs);
-        else if (target.attempts === 1 && sending.lane === 'packet' && !target.isRepaired) {
+        else if (target.attempts === 1 && sending.channel === 'packet' && !target.isRepaired) {
           this.#links.measured(link, this.#topology.peer(who.id)?.region, nowMs - target.sentAtMs);
         }
         this.#links.acknowledged(link);
@@ -204,7 +204,7 @@ export class TreeBroadcast {
   #begin(
     template: DotsMessage,
     writerId: string,
-    { bytes, lane }: Chunk,
+    { bytes, channel }: Chunk,
     receivers: readonly string[],
     nowMs: number,
     run?: Run,
@@ -214,7 +214,7 @@ export class TreeBroadcast {
       return;
     }
     const message = { ...template, tag: this.#tag() };
-    const sending: Sending = { message, writerId, bytes, lane, targets: [], open: 0 };
+    const sending: Sending = { message, writerId, bytes, channel, targets: [], open: 0 };
     this.#sendings.set(message.tag, sending);
     for (const receiver of receivers) {
       this.#addTarget(sending, receiver, nowMs, run && this.#flows.to(receiver, run));
@@ -278,9 +278,9 @@ export class TreeBroadcast {
     const message =
       target.attempts === 1 ? sending.message : { ...sending.message, nodeId: sending.writerId };
     const { far } = target;
-    const lane = far?.pace === 'queued' ? 'stream' : sending.lane;
-    const bulk = far === undefined ? lane === 'stream' : far.pace === 'queued' && !far.flow.isUrgent;
-    const effect = { kind: 'send', to: peer.endpoint, lane, bulk, message } as const;
+    const channel = far?.pace === 'queued' ? 'stream' : sending.channel;
+    const bulk = far === undefined ? channel === 'stream' : far.pace === 'queued' && !far.flow.isUrgent;
+    const effect = { kind: 'send', to: peer.endpoint, channel, bulk, message } as const;
     this.#outbox.send('write', effect, sending.bytes, nowMs);
     target.sentAtMs = nowMs;
     this.#arm(sending, target, id, nowMs);
@@ -290,7 +290,7 @@ export class TreeBroadcast {
     const peer = this.#topology.peer(id);
     const baseMs = peer === undefined ? 100 : this.#links.rtoMs(peer);
     const extraMs =
-      sending.lane === 'stream' || target.far?.pace === 'queued' ? streamExtraMs + 2 * baseMs : 0;
+      sending.channel === 'stream' || target.far?.pace === 'queued' ? streamExtraMs + 2 * baseMs : 0;
     const waitMs = (baseMs + extraMs) * 1.5 ** (target.attempts - 1) + this.#outbox.delayMs('write');
     // Rounded up, so that many losses wake the machine only once.
     target.dueMs = Math.ceil((nowMs + waitMs) / deadlineStepMs) * deadlineStepMs;

@@ -1,7 +1,7 @@
 import { must } from '../kernel/assert.ts';
 import { bytesEqual } from '../kernel/codec.ts';
 import type { OriginId } from '../crdt/log-entry.ts';
-import { lanes, seatLanes } from '../kernel/stamp.ts';
+import { suffixCount, seatSuffixCount } from '../kernel/stamp.ts';
 import { creatorTerm, Kind } from './kinds.ts';
 import { refused, type Refusal } from './refusal.ts';
 import type { ReadView } from './store.ts';
@@ -15,7 +15,7 @@ export interface GroupSeat {
   readonly name: string;
   /** Names the server's database: see `Seat`. */
   readonly seatId: string;
-  /** See `freshIndex`. Left out: its position among the seats. */
+  /** The index suffix of this server (see `freshIndex`), under its stored name. Left out: its position among the seats. */
   readonly lane?: number;
 }
 
@@ -99,20 +99,26 @@ export function readGroups(view: ReadView): ReadonlyMap<string, GroupValue> {
   return groups;
 }
 
-/** The lane of a gateway's fresh indexes: that of its seat, or else one that follows from its id. */
-export function laneOf(groups: ReadonlyMap<string, GroupValue>, nodeId: string): number {
+/** The index suffix of a gateway's fresh indexes: that of its seat, or else one that follows from its id. */
+export function indexSuffixOf(groups: ReadonlyMap<string, GroupValue>, nodeId: string): number {
   for (const { seats, heirId } of groups.values()) {
     const at = seats.findIndex((seat) => seat.nodeId === nodeId);
     if (at >= 0 && heirId === undefined) return seats[at]?.lane ?? at;
   }
-  return seatLanes + ((nodeId.codePointAt(nodeId.length - 1) ?? 0) % (lanes - seatLanes));
+  return seatSuffixCount + ((nodeId.codePointAt(nodeId.length - 1) ?? 0) % (suffixCount - seatSuffixCount));
 }
 
-/** The next seats of a group with their lanes. A server that stays keeps its lane, and a new one gets the first that is free. */
-export function withLanes(seats: readonly GroupSeat[], before: readonly GroupSeat[]): readonly GroupSeat[] {
+/**
+ * The next seats of a group with their index suffixes. A server that stays keeps its index suffix, and a new one gets the first
+ * that is free.
+ */
+export function withIndexSuffixes(
+  seats: readonly GroupSeat[],
+  before: readonly GroupSeat[],
+): readonly GroupSeat[] {
   const held = new Map(before.map(({ nodeId, lane }, at) => [nodeId, lane ?? at]));
   const taken = new Set(seats.map(({ nodeId }) => held.get(nodeId)));
-  const free = Array.from({ length: seatLanes }, (_, lane) => lane).filter((lane) => !taken.has(lane));
+  const free = Array.from({ length: seatSuffixCount }, (_, at) => at).filter((suffix) => !taken.has(suffix));
   return seats.map((seat) => ({ ...seat, lane: held.get(seat.nodeId) ?? free.shift() ?? 0 }));
 }
 

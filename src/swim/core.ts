@@ -3,7 +3,7 @@ import { must } from '../kernel/assert.ts';
 import { admission } from './admission.ts';
 import { Awareness } from './awareness.ts';
 import { Broadcasts } from './broadcasts.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 import { memberEvents, newCounters, type SwimEffect } from './effects.ts';
 import { IdentityConflicts } from './identity-conflicts.ts';
 import { isLive, memberOf, nameKey, sameFacts, type Member, type MemberFacts } from './member.ts';
@@ -140,8 +140,8 @@ export class SwimCore {
     return effects;
   }
 
-  send(to: Endpoint, lane: Lane, message: SwimMessage): void {
-    this.#effects.push({ kind: 'send', to, lane, message });
+  send(to: Endpoint, channel: Channel, message: SwimMessage): void {
+    this.#effects.push({ kind: 'send', to, channel, message });
   }
 
   /** Queues an update to be spread; `done` is called once it was sent often enough. */

@@ -1,5 +1,5 @@
 import type { Endpoint } from '../wire/endpoint.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 import type { Member, MemberFacts, PersistedMember } from './member.ts';
 import type { RefusalKind, SwimMessage } from './messages.ts';
 import type { RemovedMember } from './removed-members.ts';
@@ -18,7 +18,7 @@ export interface JoinFailure {
 
 /** What the machine asks its driver to do, in this order. */
 export type SwimEffect =
-  | { readonly kind: 'send'; readonly to: Endpoint; readonly lane: Lane; readonly message: SwimMessage }
+  | { readonly kind: 'send'; readonly to: Endpoint; readonly channel: Channel; readonly message: SwimMessage }
   | {
       readonly kind: 'event';
       readonly event: MemberEvent;

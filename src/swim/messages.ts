@@ -59,7 +59,7 @@ interface Introduction {
 }
 
 export type SwimMessage =
-  /** A probe, answered by `ack`. `stream`: it was sent over the stream lane, and the answer has to use it too. */
+  /** A probe, answered by `ack`. `stream`: it was sent over the stream channel, and the answer has to use it too. */
   | {
       readonly kind: 'ping';
       readonly seq: number;

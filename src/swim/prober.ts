@@ -3,7 +3,7 @@ import type { SwimCore } from './core.ts';
 import { isLive, type Member, type MemberFacts } from './member.ts';
 import { gossipBytes, pingBytes, type MemberUpdate, type SwimMessage } from './messages.ts';
 import type { Timer } from './timers.ts';
-import type { Lane } from '../wire/lane.ts';
+import type { Channel } from '../wire/channel.ts';
 
 type Ack = Extract<SwimMessage, { kind: 'ack' }>;
 type Ping = Extract<SwimMessage, { kind: 'ping' }>;
@@ -216,19 +216,19 @@ export class Prober {
     return probe;
   }
 
-  #ping(seq: number, member: Member, lane: Lane): void {
-    this.ping(seq, member.facts.id, member.facts.endpoint, lane);
+  #ping(seq: number, member: Member, channel: Channel): void {
+    this.ping(seq, member.facts.id, member.facts.endpoint, channel);
   }
 
-  ping(seq: number, target: string, to: Endpoint, lane: Lane): void {
+  ping(seq: number, target: string, to: Endpoint, channel: Channel): void {
     const core = this.#core;
     const updates = core.piggyback(core.profile.packetBytesMax - pingBytes, core.accusation(target));
-    core.send(to, lane, {
+    core.send(to, channel, {
       kind: 'ping',
       seq,
       sender: core.selfId,
       target,
-      stream: lane === 'stream',
+      stream: channel === 'stream',
       coordinate: core.roundTrips.coordinate,
       updates,
     });

@@ -39,7 +39,7 @@ export interface SwimProfile {
   readonly membersMax: number;
   /** Updates that wait to be spread at most; those that were sent most often are dropped first. */
   readonly broadcastsMax: number;
-  /** Encoded size of a message in the packet lane at most. */
+  /** Encoded size of a message in the packet channel at most. */
   readonly packetBytesMax: number;
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { bytesEqual, compareBytes, decode, encode } from '../../src/kernel/codec.ts';
-import { freshIndex, lanes, nextStamp } from '../../src/kernel/stamp.ts';
+import { freshIndex, suffixCount, nextStamp } from '../../src/kernel/stamp.ts';
 import { compareUtf8, prefixEnd } from '../../src/kernel/utf8-order.ts';
 
 const text = fc.oneof(
@@ -79,12 +79,12 @@ describe('stamps and indexes', () => {
     );
   });
 
-  test('a fresh index is above all shown before, and equals no stamp and no index of another lane', () => {
+  test('a fresh index is above all shown before, and equals no stamp and no index of another index suffix', () => {
     fc.assert(
-      fc.property(fc.nat(), fc.nat(), fc.nat(lanes - 1), (highest, nowUs, lane) => {
-        const index = freshIndex(highest, nowUs, lane);
+      fc.property(fc.nat(), fc.nat(), fc.nat(suffixCount - 1), (highest, nowUs, indexSuffix) => {
+        const index = freshIndex(highest, nowUs, indexSuffix);
         expect(index).toBeGreaterThan(highest);
-        expect([index % (2 * lanes), nextStamp(highest, nowUs) % 2]).toEqual([2 * lane + 1, 0]);
+        expect([index % (2 * suffixCount), nextStamp(highest, nowUs) % 2]).toEqual([2 * indexSuffix + 1, 0]);
       }),
     );
   });

@@ -16,7 +16,7 @@ export const sickServerFaults: readonly PlantedFault[] = [
   {
     name: 'sick servers: all servers issue the same fresh indexes',
     file: 'src/kernel/stamp.ts',
-    change: ['period + 2 * lane + 1', 'period + 1'],
+    change: ['period + 2 * indexSuffix + 1', 'period + 1'],
     ...seedsWith('clock-step,handoff'),
   },
   {

@@ -128,7 +128,7 @@ export class SmallFleet {
         fate: () => 'live',
         committed: (each) => this.#noteChanges(each),
         effect: (each, effect) => this.#effect(each, effect),
-        sent: (from, to, _lane, messages) => {
+        sent: (from, to, _channel, messages) => {
           for (const message of messages) this.#sent(from, this.gateway(this.names.of(to.address)), message);
         },
         died: () => {},

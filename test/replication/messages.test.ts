@@ -227,7 +227,7 @@ describe('cutting entries into messages', () => {
           expect(chunk.bytes).toBeGreaterThanOrEqual(
             chunk.dots.reduce((sum, each) => sum + bodyBytes(each), 0),
           );
-          const most = chunk.lane === 'packet' ? packetBytes : streamChunkBytes;
+          const most = chunk.channel === 'packet' ? packetBytes : streamChunkBytes;
           expect(chunk.bytes <= most || chunk.dots.length === 1).toBe(true);
         }
       }),

@@ -280,7 +280,7 @@ export class World {
       if (effect.kind === 'behind') machine.behind.push(effect.ownOrigin);
       else {
         const to = must(this.#byEndpoint.get(endpointText(effect.to)));
-        this.#send(machine, to, effect.lane, effect.message, shared);
+        this.#send(machine, to, effect.channel, effect.message, shared);
       }
     }
     this.#schedule(machine);
@@ -289,7 +289,7 @@ export class World {
   #send(
     from: Machine,
     to: Machine,
-    lane: 'packet' | 'stream',
+    channel: 'packet' | 'stream',
     message: ReplicationMessage,
     shared: Map<Machine, number>,
   ): void {
@@ -297,7 +297,7 @@ export class World {
     const bytes = encoded.length;
     const passed = this.options.encode === true ? fromBytes(replicationMessage, encoded, 'message') : message;
     let cost = bytes;
-    if (lane === 'packet' && bytes <= 1200) {
+    if (channel === 'packet' && bytes <= 1200) {
       const room = shared.get(to) ?? 0;
       // Messages of one step to one machine share a datagram.
       if (room >= bytes) shared.set(to, room - bytes);

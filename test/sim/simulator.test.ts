@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { must } from '../../src/kernel/assert.ts';
-import type { Lane } from '../../src/wire/lane.ts';
+import type { Channel } from '../../src/wire/channel.ts';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { rowOf } from '../support/store-model.ts';
@@ -123,8 +123,8 @@ function twoHosts(seed = 'net') {
   ] as const;
   network.attach(places[0], a);
   network.attach(places[1], b);
-  const send = (lane: Lane, payload: unknown): void =>
-    network.send(a, places[0], places[1], lane, 100, payload);
+  const send = (channel: Channel, payload: unknown): void =>
+    network.send(a, places[0], places[1], channel, 100, payload);
   const heard = (): readonly unknown[] => b.heard.map(({ payload }) => payload);
   return { queue, network, a, b, places, send, heard };
 }

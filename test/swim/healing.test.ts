@@ -38,7 +38,7 @@ describe('partitions', () => {
 
   test('a member that only streams can reach does not count as failed', () => {
     const pool = Pool.of(6, 21);
-    pool.carries = (from, to, lane) => lane === 'stream' || from.facts.name !== 'node-3' || to === from;
+    pool.carries = (from, to, channel) => channel === 'stream' || from.facts.name !== 'node-3' || to === from;
     pool.run(60_000);
     expect(pool.events('failed')).toEqual([]);
     expect(pool.nodes.reduce((sum, node) => sum + node.swim.stats().streamOnly, 0)).toBeGreaterThan(0);

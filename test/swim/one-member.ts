@@ -61,12 +61,12 @@ export class OneMember {
   /** Messages of a kind that were sent since the last call, with their destinations. */
   take<K extends SwimMessage['kind']>(
     kind: K,
-  ): { to: number; lane: string; message: Extract<SwimMessage, { kind: K }> }[] {
+  ): { to: number; channel: string; message: Extract<SwimMessage, { kind: K }> }[] {
     const found = this.sent.filter(({ message }) => message.kind === kind);
     this.sent = this.sent.filter(({ message }) => message.kind !== kind);
-    return found.map(({ to, lane, message }) => ({
+    return found.map(({ to, channel, message }) => ({
       to: Number(to.address.split('.').at(-1)),
-      lane,
+      channel,
       message: message as Extract<SwimMessage, { kind: K }>,
     }));
   }

@@ -75,7 +75,7 @@ export class Pool {
   /** Share of packets that arrive twice. */
   duplicates = 0;
   /** Whether a message from one member reaches the other. */
-  carries: (from: Node, to: Node, lane: 'packet' | 'stream') => boolean = () => true;
+  carries: (from: Node, to: Node, channel: 'packet' | 'stream') => boolean = () => true;
   packets = 0;
   packetBytesMax = 0;
   bytes = 0;
@@ -227,7 +227,7 @@ export class Pool {
   #settle(node: Node): void {
     for (const effect of node.swim.takeEffects()) {
       if (this.kept) node.effects.push(effect);
-      if (effect.kind === 'send') this.#send(node, effect.to, effect.lane, effect.message);
+      if (effect.kind === 'send') this.#send(node, effect.to, effect.channel, effect.message);
       else if (effect.kind === 'event') {
         if (this.kept) node.events.push({ ...effect, atMs: this.nowMs });
       } else if (effect.kind === 'cluster') node.disk.cluster = effect.id;
@@ -253,21 +253,21 @@ export class Pool {
     });
   }
 
-  #send(from: Node, to: Endpoint, lane: 'packet' | 'stream', message: SwimMessage): void {
+  #send(from: Node, to: Endpoint, channel: 'packet' | 'stream', message: SwimMessage): void {
     const bytes = this.encoded ? toBytes(swimMessage, message) : message;
     if (bytes instanceof Uint8Array) this.bytes += bytes.length;
-    if (lane === 'packet') {
+    if (channel === 'packet') {
       this.packets += 1;
       if (bytes instanceof Uint8Array) this.packetBytesMax = Math.max(this.packetBytesMax, bytes.length);
       if (this.random() < this.loss) return;
     }
     const target = this.#places.get(endpointText(to));
-    if (!target?.up || !this.carries(from, target, lane)) return;
+    if (!target?.up || !this.carries(from, target, channel)) return;
     const { cluster } = from.disk;
     const source = from.swim.self.facts.endpoint;
-    const copies = lane === 'packet' && this.random() < this.duplicates ? 2 : 1;
+    const copies = channel === 'packet' && this.random() < this.duplicates ? 2 : 1;
     for (let copy = 0; copy < copies; copy++) {
-      const delayMs = this.delayMs(from, target) * (1 + 0.1 * this.random()) * (lane === 'stream' ? 2 : 1);
+      const delayMs = this.delayMs(from, target) * (1 + 0.1 * this.random()) * (channel === 'stream' ? 2 : 1);
       this.#deliver(this.nowMs + delayMs, source, cluster, target, bytes);
     }
   }

@@ -44,7 +44,7 @@ describe('a probe', () => {
       expect(message.nackAfterMs).toBeGreaterThan(100);
       expect(message.nackAfterMs).toBeLessThan(500);
     }
-    expect(one.take('ping').filter(({ to, lane }) => to === 3 && lane === 'stream')).toHaveLength(1);
+    expect(one.take('ping').filter(({ to, channel }) => to === 3 && channel === 'stream')).toHaveLength(1);
     for (const { to } of asked) one.hear(to, { kind: 'nack', seq, sender: idOf(to) });
     for (let i = 0; i < 12; i++) one.run(50).answer(3);
     expect(one.state(3)).toBe('suspect');
@@ -117,10 +117,10 @@ describe('a member that is asked', () => {
     const one = new OneMember(3);
     one.hear(2, ping(2));
     expect(one.take('ack')).toMatchObject([
-      { to: 2, lane: 'packet', message: { seq: 99, sender: idOf(1), stream: false, relayed: false } },
+      { to: 2, channel: 'packet', message: { seq: 99, sender: idOf(1), stream: false, relayed: false } },
     ]);
     one.hear(2, { ...ping(2), stream: true } as never);
-    expect(one.take('ack')).toMatchObject([{ to: 2, lane: 'stream', message: { stream: true } }]);
+    expect(one.take('ack')).toMatchObject([{ to: 2, channel: 'stream', message: { stream: true } }]);
   });
 
   test('by a ping for an earlier gateway at its address is silent', () => {
@@ -161,7 +161,7 @@ describe('a member that is asked', () => {
     one.take('push-pull');
     one.hear(8, ping(8));
     expect(one.take('ack')).toHaveLength(1);
-    expect(one.take('push-pull')).toMatchObject([{ to: 8, lane: 'stream' }]);
+    expect(one.take('push-pull')).toMatchObject([{ to: 8, channel: 'stream' }]);
     one.hear(8, ping(8));
     expect(one.take('push-pull')).toEqual([]);
   });

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream';
 import { FrameReader, frameLengthBytes } from '../../../src/wire/frame-reader.ts';
 
-// Many HTTP requests of a light agent on one connection. The agent sends `CONNECT grapevine-LANE` to the gateway's HTTP or HTTPS
+// Many HTTP requests of a light agent on one connection. The agent sends `CONNECT grapevine-KIND` to the gateway's HTTP or HTTPS
 // port, and after the 200 both sides send frames: a length, a type, the id of a request, and a payload.
 //
 //   agent                           gateway
@@ -30,10 +30,10 @@ export const Frame = {
 export type Frame = (typeof Frame)[keyof typeof Frame];
 
 /** Blocking queries have a connection of their own, so that they never delay renewals, writes or DNS. */
-export const lanes = ['short', 'blocking'] as const;
-export type Lane = (typeof lanes)[number];
+export const connectionKinds = ['short', 'blocking'] as const;
+export type ConnectionKind = (typeof connectionKinds)[number];
 
-export const connectTarget = (lane: Lane): string => `grapevine-${lane}`;
+export const connectTarget = (connectionKind: ConnectionKind): string => `grapevine-${connectionKind}`;
 
 /** `base`: the tag of the last response to the same query, which the agent still has. See `SentVersions`. */
 export type RequestHead = readonly [

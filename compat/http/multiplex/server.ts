@@ -2,13 +2,13 @@ import type { IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { PlainRequest } from '../plain/plain-request.ts';
 import { pingsHeaderLine } from '../../../src/kernel/last-release.ts';
-import { connectTarget, Frame, Frames, lanes, parseHead, type RequestHead } from './frames.ts';
+import { connectTarget, Frame, Frames, connectionKinds, parseHead, type RequestHead } from './frames.ts';
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
 import type { Serve } from '../exchange.ts';
 import { signOfLife } from '../../wire/signs-of-life.ts';
 
-/** The open requests of one address may take this much memory in each lane: about 15,000 blocking queries. */
+/** The open requests of one address may take this much memory for each kind of connection: about 15,000 blocking queries. */
 const openBytesMax = 64 * 1024 * 1024;
 /** Estimated memory for an open request besides its frame. */
 const requestBytes = 4096;
@@ -20,7 +20,7 @@ export class MultiplexServer {
   readonly #serve: Serve;
   readonly #versions = new SentVersions();
   readonly #connections = new Set<Frames>();
-  /** By lane and address. Signs of life count apart. */
+  /** By kind of connection and address. Signs of life count apart. */
   readonly #openBytes = new Map<string, number>();
 
   constructor(serve: Serve) {
@@ -29,8 +29,8 @@ export class MultiplexServer {
 
   /** Takes a connection that has sent CONNECT. An agent sends nothing more before it has the response. */
   accept({ url }: IncomingMessage, socket: Socket): void {
-    const lane = lanes.find((each) => connectTarget(each) === url);
-    if (lane === undefined) return void socket.destroy();
+    const connectionKind = connectionKinds.find((each) => connectTarget(each) === url);
+    if (connectionKind === undefined) return void socket.destroy();
     const { remoteAddress } = socket;
     const open = new Map<number, MultiplexedResponse>();
     const begin = (id: number, head: string, body: Buffer): void => {
@@ -39,7 +39,7 @@ export class MultiplexServer {
       const [method, target, headers, base] = parsed;
       const response = new MultiplexedResponse(channel, id, method === 'GET' ? base : undefined);
       const isSign = signOfLife(method, target) !== undefined;
-      const client = `${lane} ${isSign} ${remoteAddress}`;
+      const client = `${connectionKind} ${isSign} ${remoteAddress}`;
       const bytes = requestBytes + head.length + body.length;
       if (!this.#take(client, bytes)) return refuse(response);
       open.set(id, response);

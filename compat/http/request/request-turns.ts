@@ -18,15 +18,15 @@ const [sliceMs, sliceRequests] = [4, 256];
 
 export class RequestTurns {
   readonly #accepting: AcceptingLoop;
-  readonly #signsOfLife: Lane;
-  readonly #blocking: Lane;
-  readonly #others: Lane;
+  readonly #signsOfLife: SlicedQueue;
+  readonly #blocking: SlicedQueue;
+  readonly #others: SlicedQueue;
 
   constructor(loop = nodeLoop, accepting = acceptingLoop) {
     this.#accepting = accepting;
-    this.#signsOfLife = new Lane(loop);
-    this.#blocking = new Lane(accepting);
-    this.#others = new Lane(accepting);
+    this.#signsOfLife = new SlicedQueue(loop);
+    this.#blocking = new SlicedQueue(accepting);
+    this.#others = new SlicedQueue(accepting);
   }
 
   /** To be called for each new connection, since more may be waiting behind it. */
@@ -37,23 +37,23 @@ export class RequestTurns {
   /** Calls `begin` now if this round has room, and otherwise in the client's turn. */
   run({ method = '', url = '', headers, socket }: HttpRequest, token: string, begin: () => void): void {
     const sign = signOfLife(method, url);
-    const lane =
+    const queue =
       sign !== undefined ? this.#signsOfLife : url.includes('index=') ? this.#blocking : this.#others;
-    if (lane.tryEnter()) return begin();
+    if (queue.tryEnter()) return begin();
     const client = clientKey(
       headers[nodeHeader],
       headers['x-forwarded-for'],
       socket.remoteAddress ?? '',
       token,
     );
-    return lane.waiting.add(`${sign ?? method} ${client}`, begin);
+    return queue.waiting.add(`${sign ?? method} ${client}`, begin);
   }
 }
 
-class Lane {
+class SlicedQueue {
   readonly waiting = new FairQueue<() => void>();
   readonly #loop: EventLoop;
-  /** Undefined while the lane is idle. Otherwise the end of the round is scheduled. */
+  /** Undefined while the queue is idle. Otherwise the end of the round is scheduled. */
   #slice: Slice | undefined;
 
   constructor(loop: EventLoop) {

@@ -1,33 +1,32 @@
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import type { Release } from '../../../src/kernel/slots.ts';
-import { lanes, type Lane, type Turn } from './lane-of.ts';
+import { requestClasses, type RequestClass, type Turn } from './request-classes.ts';
 
-/** For one client in one lane. So a flood gets only its own requests refused. */
+/** For one client in one class. So a flood gets only its own requests refused. */
 const waitingMax = 4096;
 
 interface Waiter extends Turn {
   readonly end: (release: Release | undefined) => void;
 }
 
-class LaneState {
+class ClassState {
   taken = 0;
   readonly takenBy = new Map<string, number>();
   readonly waiting = new FairQueue<Waiter>();
 }
 
 /**
- * Shares the connections for clients' requests. Up to half of them are reserved, in equal parts for all lanes, so a lane is never
- * stopped by the others. The rest are common, and each goes to the waiting lane that has the fewest.
+ * Shares the connections for clients' requests. Up to half of them are reserved, in equal parts for all classes of requests, so a
+ * class is never stopped by the others. The rest are common, and each goes to the waiting class that has the fewest.
  *
- * A list, or a request in the lanes `long` and `abroad`, may keep its place for a long time. A client or datacenter gets no further
+ * A list, or a request in the classes `long` and `abroad`, may keep its place for a long time. A client or datacenter gets no further
  * such place once it has as many as are free, so it leaves about half for the next one.
  */
 export class RequestPlaces {
   readonly #size: (wanted: number) => number;
-  readonly #lanes = Object.fromEntries(lanes.map((lane) => [lane, new LaneState()])) as Record<
-    Lane,
-    LaneState
-  >;
+  readonly #classes = Object.fromEntries(
+    requestClasses.map((requestClass) => [requestClass, new ClassState()]),
+  ) as Record<RequestClass, ClassState>;
   readonly #listsMax: number;
   readonly #lists = { leader: 0, server: 0, monitor: 0 };
   #taken = 0;
@@ -49,8 +48,8 @@ export class RequestPlaces {
 
   /** Undefined: the client has too many requests waiting, `waitMs` is over, or the signal has aborted. */
   take(turn: Turn, signal: AbortSignal, waitMs: number): Release | Promise<Release | undefined> {
-    if (this.#waiting === 0 && this.#mayTake(turn, this.#free(turn.lane))) return this.#grant(turn);
-    const { waiting } = this.#lanes[turn.lane];
+    if (this.#waiting === 0 && this.#mayTake(turn, this.#free(turn.requestClass))) return this.#grant(turn);
+    const { waiting } = this.#classes[turn.requestClass];
     if (signal.aborted || waiting.sizeOf(turn.client) >= waitingMax) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const end: Waiter['end'] = (release) => {
@@ -70,25 +69,25 @@ export class RequestPlaces {
     });
   }
 
-  /** How many more places a lane can get now. */
-  #free(lane: Lane): number {
+  /** How many more places a class can get now. */
+  #free(requestClass: RequestClass): number {
     const size = this.#size(this.#taken + this.#waiting);
     const half = Math.floor(size / 2);
     let [common, own] = [size, 0];
-    for (const [rank, each] of lanes.entries()) {
-      // What cannot be divided evenly goes to the most urgent lanes.
-      const reserved = Math.floor(half / lanes.length) + Number(rank < half % lanes.length);
-      const { taken } = this.#lanes[each];
+    for (const [rank, each] of requestClasses.entries()) {
+      // What cannot be divided evenly goes to the most urgent classes.
+      const reserved = Math.floor(half / requestClasses.length) + Number(rank < half % requestClasses.length);
+      const { taken } = this.#classes[each];
       common -= Math.max(reserved, taken);
-      if (each === lane) own = reserved - taken;
+      if (each === requestClass) own = reserved - taken;
     }
     return Math.max(0, common) + Math.max(0, own);
   }
 
-  #mayTake({ lane, client, list }: Turn, free: number): boolean {
-    const isSlow = lane === 'long' || lane === 'abroad' || list !== undefined;
+  #mayTake({ requestClass, client, list }: Turn, free: number): boolean {
+    const isSlow = requestClass === 'long' || requestClass === 'abroad' || list !== undefined;
     const room = list === undefined ? free : Math.min(free, this.#listsMax - this.#lists[list]);
-    return room > (isSlow ? (this.#lanes[lane].takenBy.get(client) ?? 0) : 0);
+    return room > (isSlow ? (this.#classes[requestClass].takenBy.get(client) ?? 0) : 0);
   }
 
   #serve(): void {
@@ -97,11 +96,11 @@ export class RequestPlaces {
 
   #next(): Waiter | undefined {
     if (this.#waiting === 0) return undefined;
-    const wanting = lanes.filter((lane) => this.#lanes[lane].waiting.size > 0);
-    for (const lane of wanting.toSorted((a, b) => this.#lanes[a].taken - this.#lanes[b].taken)) {
-      const free = this.#free(lane);
+    const wanting = requestClasses.filter((requestClass) => this.#classes[requestClass].waiting.size > 0);
+    for (const requestClass of wanting.toSorted((a, b) => this.#classes[a].taken - this.#classes[b].taken)) {
+      const free = this.#free(requestClass);
       const waiter =
-        free > 0 ? this.#lanes[lane].waiting.take((each) => this.#mayTake(each, free)) : undefined;
+        free > 0 ? this.#classes[requestClass].waiting.take((each) => this.#mayTake(each, free)) : undefined;
       if (waiter !== undefined) return waiter;
     }
     return undefined;
@@ -118,9 +117,9 @@ export class RequestPlaces {
     };
   }
 
-  #count({ lane, client, list }: Turn, by: number): void {
+  #count({ requestClass, client, list }: Turn, by: number): void {
     if (list !== undefined) this.#lists[list] += by;
-    const state = this.#lanes[lane];
+    const state = this.#classes[requestClass];
     const ofClient = (state.takenBy.get(client) ?? 0) + by;
     if (ofClient === 0) state.takenBy.delete(client);
     else state.takenBy.set(client, ofClient);

@@ -4,7 +4,7 @@ import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ownReply, unreachable } from '../../../compat/proxy/replies.ts';
 import { jitterFraction, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { isNewer, pollOf, watchOf, type WatchQuestion } from './watch-question.ts';
-import { turnOf, type Turn } from './lane-of.ts';
+import { turnOf, type Turn } from './request-classes.ts';
 import { WatchQueue } from './watch-queue.ts';
 
 /** How one blocking query at Consul ended. */
@@ -180,7 +180,9 @@ export class SharedWaits {
         this.#count[typeof reply === 'string' ? 'alone' : 'shared']();
         // The monitor of a semaphore must not wait behind the watchers of large prefixes, which look alike.
         const own =
-          reply === 'alone' && turn.list === 'monitor' ? { lane: turn.lane, client: turn.client } : turn;
+          reply === 'alone' && turn.list === 'monitor'
+            ? { requestClass: turn.requestClass, client: turn.client }
+            : turn;
         resolve(typeof reply === 'string' ? alone(unblocked, signal, own) : reply);
       };
       const gone = (): void => end('gone');
@@ -274,7 +276,7 @@ export class SharedWaits {
     for (const watch of this.#polling) {
       const { poll } = watch;
       if (poll === undefined || poll.isTurn || this.#queue.keepsPlace(watch, this.#places)) continue;
-      if (this.#isAbroadFull && watch.turn.lane !== 'abroad') continue;
+      if (this.#isAbroadFull && watch.turn.requestClass !== 'abroad') continue;
       const leftMs = poll.startedMs + turnMs - nowMs;
       if (leftMs > 0) {
         this.#turn = setTimeout(() => this.#pump(), leftMs);
@@ -303,7 +305,7 @@ export class SharedWaits {
     }
     if (index === undefined) return;
     this.#queue.count(watch, 1);
-    const isAbroad = watch.turn.lane === 'abroad';
+    const isAbroad = watch.turn.requestClass === 'abroad';
     const crowded =
       this.#queue.size > 0 &&
       (isAbroad ? this.wanted : this.#watches.size) > this.#places &&

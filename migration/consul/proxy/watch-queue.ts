@@ -1,5 +1,5 @@
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
-import type { Turn } from './lane-of.ts';
+import type { Turn } from './request-classes.ts';
 
 /** Monitors of locks go first while they have less than this share of the places. */
 const monitorShare = 1 / 2;
@@ -34,7 +34,7 @@ export class WatchQueue<Watch extends { readonly turn: Turn }> {
   /** Removes the watch that gets a free one of so many places. Undefined: none may have it. */
   take(places: number): Watch | undefined {
     const mayGo = ({ turn }: Watch): boolean =>
-      turn.lane !== 'abroad' ||
+      turn.requestClass !== 'abroad' ||
       Math.max(1, this.#runningByDatacenter.get(turn.client) ?? 0) < places - this.#running.abroad;
     const first = this.#running.monitor < monitorShare * places ? this.#monitors.take() : undefined;
     return first ?? this.#others.take(mayGo) ?? this.#monitors.take();
@@ -42,19 +42,21 @@ export class WatchQueue<Watch extends { readonly turn: Turn }> {
 
   /** Whether the watch keeps its place while others take turns. */
   keepsPlace({ turn }: Watch, places: number): boolean {
-    return turn.lane === 'monitor' && this.#running.monitor + this.#monitors.size <= monitorShare * places;
+    return (
+      turn.requestClass === 'monitor' && this.#running.monitor + this.#monitors.size <= monitorShare * places
+    );
   }
 
   /** To be called with 1 when a query of the watch begins, and with -1 when it ends. */
-  count({ turn: { lane, client } }: Watch, by: 1 | -1): void {
-    if (lane === 'monitor' || lane === 'abroad') this.#running[lane] += by;
-    if (lane !== 'abroad') return;
+  count({ turn: { requestClass, client } }: Watch, by: 1 | -1): void {
+    if (requestClass === 'monitor' || requestClass === 'abroad') this.#running[requestClass] += by;
+    if (requestClass !== 'abroad') return;
     const running = (this.#runningByDatacenter.get(client) ?? 0) + by;
     if (running === 0) this.#runningByDatacenter.delete(client);
     else this.#runningByDatacenter.set(client, running);
   }
 
   #queueOf({ turn }: Watch): FairQueue<Watch> {
-    return turn.lane === 'monitor' ? this.#monitors : this.#others;
+    return turn.requestClass === 'monitor' ? this.#monitors : this.#others;
   }
 }

@@ -1,4 +1,4 @@
-import { bulkBytesMin } from '../../wire/lane.ts';
+import { bulkBytesMin } from '../../wire/channel.ts';
 import { createServer, isIPv4, type Server } from 'node:net';
 import { StartupError } from '../../kernel/startup-error.ts';
 import { endpointText, type Endpoint } from '../../wire/endpoint.ts';
@@ -13,7 +13,7 @@ import type { Log } from '../host/logging.ts';
  * - `packet`: messages may be lost, duplicated and reordered. Those that do not fit into a packet go over the stream.
  * - `stream`: messages arrive in order while a connection lasts. Those under way when it ends are lost.
  */
-export type Lane = 'packet' | 'stream';
+export type Channel = 'packet' | 'stream';
 
 export interface Received {
   /**
@@ -23,7 +23,7 @@ export interface Received {
   readonly from: Endpoint;
   /** The sender's cluster, '' when it belongs to none yet. */
   readonly cluster: string;
-  readonly lane: Lane;
+  readonly channel: Channel;
   /** Views of one buffer: copy what is to be kept. */
   readonly messages: readonly Uint8Array[];
 }
@@ -82,7 +82,7 @@ export interface GossipTransport {
    * Never throws or waits. Messages that are sent to one endpoint in one turn of the event loop share packets.
    * @param bulk the message is large, and nobody waits for it: it uses a separate stream
    */
-  send(to: Endpoint, lane: Lane, message: Uint8Array, bulk?: boolean): void;
+  send(to: Endpoint, channel: Channel, message: Uint8Array, bulk?: boolean): void;
   /** Sends queued packets now instead of at the end of this turn of the event loop. */
   flush(): void;
   stats(): GossipStats;
@@ -116,7 +116,7 @@ export async function openTransport(options: TransportOptions): Promise<GossipTr
     Packets.open(at, {
       ...shared,
       packetBytesMax,
-      onReceived: (from, of, messages) => onReceived({ from, cluster: of, lane: 'packet', messages }),
+      onReceived: (from, of, messages) => onReceived({ from, cluster: of, channel: 'packet', messages }),
     }),
   );
   const local = { address: bind.address, port };
@@ -133,7 +133,7 @@ export async function openTransport(options: TransportOptions): Promise<GossipTr
     queueBytesMax: options.queueBytesMax ?? 16 * 1024 * 1024,
     queueBytesTotalMax: options.queueBytesTotalMax ?? 256 * 1024 * 1024,
     streamsMax: options.streamsMax ?? 4096,
-    onReceived: (from, of, messages) => onReceived({ from, cluster: of, lane: 'stream', messages }),
+    onReceived: (from, of, messages) => onReceived({ from, cluster: of, channel: 'stream', messages }),
   });
   streams.accept(server);
   server.on('error', (error) => counters.socketError(error));
@@ -142,8 +142,8 @@ export async function openTransport(options: TransportOptions): Promise<GossipTr
     local,
     advertise,
     packetBodyBytesMax: packets.bodyBytesMax,
-    send: (to, lane, message, bulk = false) => {
-      if (lane === 'packet' && packets.fits(message.length)) packets.send(to, message);
+    send: (to, channel, message, bulk = false) => {
+      if (channel === 'packet' && packets.fits(message.length)) packets.send(to, message);
       else streams.send(to, message, bulk || message.length >= bulkBytesMin);
     },
     flush: () => {

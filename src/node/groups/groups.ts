@@ -12,7 +12,7 @@ import type { GroupMessage } from '../../group/messages.ts';
 import { foundingSlot } from '../../group/slot.ts';
 import { leaderlessMsMax, fellowWaits, type FellowWaits } from '../../group/timing.ts';
 import type { Instant } from '../../kernel/instant.ts';
-import { groupOrigin, laneOf, type GroupValue } from '../../state/groups.ts';
+import { groupOrigin, indexSuffixOf, type GroupValue } from '../../state/groups.ts';
 import { diskTag } from '../../state/space.ts';
 import { isLive } from '../../swim/member.ts';
 import type { Endpoint } from '../../wire/endpoint.ts';
@@ -29,7 +29,7 @@ export interface FellowServer {
   readonly name: string;
   readonly endpoint: Endpoint;
   /** See `freshIndex`. */
-  readonly lane: number;
+  readonly indexSuffix: number;
 }
 
 export interface GroupsOptions
@@ -200,7 +200,7 @@ export class Groups {
   }
 
   /**
-   * The other live servers of this server's groups, with their spares. Spares that share a lane are left out, because they could
+   * The other live servers of this server's groups, with their spares. Spares that share an index suffix are left out, because they could
    * give one fresh index to two versions.
    */
   fellowServers(): readonly FellowServer[] {
@@ -212,12 +212,12 @@ export class Groups {
     const spares = spareServers({ members: swim.members(), groups }, swim.self.facts.region).map(
       ({ facts }) => facts.id,
     );
-    const hasOwnLane = (id: string): boolean =>
-      spares.every((other) => other === id || laneOf(groups, other) !== laneOf(groups, id));
-    return [...new Set([...seated, ...spares.filter(hasOwnLane)])]
+    const hasOwnSuffix = (id: string): boolean =>
+      spares.every((other) => other === id || indexSuffixOf(groups, other) !== indexSuffixOf(groups, id));
+    return [...new Set([...seated, ...spares.filter(hasOwnSuffix)])]
       .filter((nodeId) => nodeId !== replica.nodeId && this.#isLive(nodeId))
       .flatMap((nodeId) => swim.memberById(nodeId)?.facts ?? [])
-      .map(({ id, name, endpoint }) => ({ name, endpoint, lane: laneOf(groups, id) }));
+      .map(({ id, name, endpoint }) => ({ name, endpoint, indexSuffix: indexSuffixOf(groups, id) }));
   }
 
   get waits(): FellowWaits {

@@ -81,9 +81,9 @@ export class LargeCommands {
     for (const { family, body: ping } of input.messages) {
       if (family !== 'swim' || ping.kind !== 'ping') continue;
       const body = this.#options.swim(pool)?.bareAck(ping);
-      const lane = ping.stream ? 'stream' : 'packet';
+      const channel = ping.stream ? 'stream' : 'packet';
       if (body === undefined) continue;
-      yield this.#options.marked({ kind: 'send', pool, to, lane, bulk: false, message: { family, body } });
+      yield this.#options.marked({ kind: 'send', pool, to, channel, bulk: false, message: { family, body } });
     }
   }
 }

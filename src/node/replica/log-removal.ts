@@ -117,7 +117,7 @@ export class LogRemoval {
     if (body.kind === 'push-pull') {
       const refusal = { kind: 'refusal', seq: body.seq, cluster, reason: 'protocol', text } as const;
       const message = { family: 'swim', body: refusal } as const;
-      emit({ kind: 'send', pool: 'lan', to: from, lane: 'stream', bulk: false, message });
+      emit({ kind: 'send', pool: 'lan', to: from, channel: 'stream', bulk: false, message });
     }
     if (now.monoMs >= this.#noticeAtMs) {
       this.#noticeAtMs = now.monoMs + noticeEveryMs;

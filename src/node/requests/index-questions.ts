@@ -1,13 +1,13 @@
 import type { Instant } from '../../kernel/instant.ts';
-import { laneOfIndex } from '../../kernel/stamp.ts';
+import { suffixOfIndex } from '../../kernel/stamp.ts';
 import { getKv } from '../../state/kv/kv.ts';
 import type { ReadView } from '../../state/store.ts';
 import { sameEndpoint, type Endpoint } from '../../wire/endpoint.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { KeyIndex, RpcMessage, StampsAsk, StampsTell } from './rpc-messages.ts';
 
-/** How long a server is awaited whose lane is in none of the indexes. It may have assigned one before it had that lane. */
-const otherLaneMsMax = 500;
+/** How long a server is awaited whose index suffix is in none of the indexes. It may have assigned one before it had that index suffix. */
+const otherServerMsMax = 500;
 
 export interface IndexQuestionsOptions {
   readonly view: ReadView;
@@ -33,7 +33,7 @@ interface Question {
  * group and sends `?cas=` to another. A fresh index, which is an odd number, has a meaning only at the server that assigned it.
  *
  * Without that server's response the condition fails. That is safe, but wrong if the index was current. So the server that the
- * index names by its lane is awaited as long as it may only be slow, while the silence of any other server delays little.
+ * index names by its index suffix is awaited as long as it may only be slow, while the silence of any other server delays little.
  */
 export class IndexQuestions {
   readonly #options: IndexQuestionsOptions;
@@ -53,10 +53,11 @@ export class IndexQuestions {
 
   ask(indexes: readonly KeyIndex[], now: Instant, done: Question['done']): void {
     const { groups, holdMs, send } = this.#options;
-    const named = new Set(indexes.map(({ index }) => laneOfIndex(index)));
-    const awaited = groups.fellowServers().map(({ endpoint, lane }) => ({
+    const named = new Set(indexes.map(({ index }) => suffixOfIndex(index)));
+    const awaited = groups.fellowServers().map(({ endpoint, indexSuffix }) => ({
       endpoint,
-      untilMs: now.monoMs + Math.min(named.has(lane) ? groups.responseMsMax : otherLaneMsMax, holdMs),
+      untilMs:
+        now.monoMs + Math.min(named.has(indexSuffix) ? groups.responseMsMax : otherServerMsMax, holdMs),
     }));
     if (awaited.length === 0) return done(() => undefined, now);
     const id = this.#nextId++;

@@ -248,11 +248,11 @@ test.each(both)('speaks on %s, to either family that it has', async (address) =>
   const b: Station = await station({
     bind: { address: address === '::' ? '127.0.0.1' : address, port: 0 },
   });
-  for (const lane of ['packet', 'stream'] as const) {
-    a.transport.send(b.transport.local, lane, bytesOf(lane));
+  for (const channel of ['packet', 'stream'] as const) {
+    a.transport.send(b.transport.local, channel, bytesOf(channel));
   }
   await b.until(() => b.received.length === 2);
-  const packet = b.received.find(({ lane }) => lane === 'packet');
+  const packet = b.received.find(({ channel }) => channel === 'packet');
   b.transport.send(packet!.from, 'packet', bytesOf('answer'));
   await a.until(() => a.received.length === 1);
   expect(a.received[0]!.from).toEqual(b.transport.local);

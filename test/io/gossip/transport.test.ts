@@ -34,7 +34,7 @@ describe.each([
     await b.until(() => b.received.length > 0);
     expect(b.texts()).toEqual(['one', 'two', 'three']);
     expect(b.received[0]).toMatchObject({
-      lane: 'packet',
+      channel: 'packet',
       cluster: '00112233aabbccdd',
       from: a.transport.local,
     });
@@ -51,9 +51,9 @@ describe.each([
     a.transport.send(b.transport.local, 'packet', bytesOf('L'.repeat(5000)));
     a.transport.flush();
     await b.until(() => b.texts().length === 4);
-    expect(b.received.filter(({ lane }) => lane === 'packet')).toHaveLength(3);
+    expect(b.received.filter(({ channel }) => channel === 'packet')).toHaveLength(3);
     expect(
-      b.received.filter(({ lane }) => lane === 'stream').flatMap(({ messages }) => messages)[0],
+      b.received.filter(({ channel }) => channel === 'stream').flatMap(({ messages }) => messages)[0],
     ).toHaveLength(5000);
   });
 
@@ -63,7 +63,7 @@ describe.each([
     for (const text of texts) a.transport.send(b.transport.local, 'stream', bytesOf(text));
     await b.until(() => b.texts().length === 500);
     expect(b.texts()).toEqual(texts);
-    expect(b.received[0]).toMatchObject({ lane: 'stream', from: a.transport.advertise });
+    expect(b.received[0]).toMatchObject({ channel: 'stream', from: a.transport.advertise });
     b.transport.send(b.received[0]!.from, 'stream', bytesOf('answer'));
     await a.until(() => a.received.length > 0);
     expect(a.received[0]!.from).toEqual(b.transport.local);
@@ -101,13 +101,13 @@ describe('encryption', () => {
     expect(said.transport.local.port).toBeGreaterThan(0);
   });
 
-  test('makes both lanes drop messages with another key, in plaintext, or replayed, each with its reason', async () => {
+  test('makes both channels drop messages with another key, in plaintext, or replayed, each with its reason', async () => {
     const b = await station({ keyring: ringOf(keyOf(1)) });
     const stranger = await station({ keyring: ringOf(keyOf(2)) });
     const open = await station();
-    for (const lane of ['packet', 'stream'] as const) {
-      stranger.transport.send(b.transport.local, lane, bytesOf('no'));
-      open.transport.send(b.transport.local, lane, bytesOf('no'));
+    for (const channel of ['packet', 'stream'] as const) {
+      stranger.transport.send(b.transport.local, channel, bytesOf('no'));
+      open.transport.send(b.transport.local, channel, bytesOf('no'));
     }
     const a = await station({ keyring: ringOf(keyOf(1)) });
     const recorder = createSocket('udp4');
@@ -168,9 +168,9 @@ describe('encryption', () => {
     let sent = 0;
     const exchange = async (): Promise<void> => {
       sent++;
-      for (const lane of ['packet', 'stream'] as const) {
-        a.transport.send(b.transport.local, lane, bytesOf(`a ${sent}`));
-        b.transport.send(a.transport.local, lane, bytesOf(`b ${sent}`));
+      for (const channel of ['packet', 'stream'] as const) {
+        a.transport.send(b.transport.local, channel, bytesOf(`a ${sent}`));
+        b.transport.send(a.transport.local, channel, bytesOf(`b ${sent}`));
       }
       await a.until(() => a.texts().length === 2 * sent);
       await b.until(() => b.texts().length === 2 * sent);
@@ -202,9 +202,9 @@ describe('encryption', () => {
     for (const [older, newer] of steps) {
       const a = await station({ keyring: older });
       const b = await station({ keyring: newer });
-      for (const lane of ['packet', 'stream'] as const) {
-        a.transport.send(b.transport.local, lane, bytesOf('x'));
-        b.transport.send(a.transport.local, lane, bytesOf('y'));
+      for (const channel of ['packet', 'stream'] as const) {
+        a.transport.send(b.transport.local, channel, bytesOf('x'));
+        b.transport.send(a.transport.local, channel, bytesOf('y'));
       }
       await a.until(() => a.texts().length === 2);
       await b.until(() => b.texts().length === 2);

@@ -466,10 +466,10 @@ export class Fleet {
         this.log(`${gateway.name} ends: ${why}`);
         this.clients.died(gateway);
       },
-      sent: (gateway, to, lane, messages) => {
+      sent: (gateway, to, channel, messages) => {
         if (this.#freeze) for (const message of messages) deepFreeze(message);
         const what = messages.map((message) => `${message.body.kind} ${messageBytes(message)}`).join(', ');
-        this.log(`${gateway.name} -> ${to.address} ${lane}: ${what}`);
+        this.log(`${gateway.name} -> ${to.address} ${channel}: ${what}`);
         if (messages.some((message) => message.family === 'group' && messageBytes(message) > offerBytesMax))
           this.observer.problem(`${gateway.name}: a batch has too many bytes: ${what}`);
       },

@@ -9,7 +9,7 @@ import { DriveLoop, type AdapterEffect } from '../../../src/runtime/drive-loop.t
 import type { Timers } from '../../../src/runtime/timers.ts';
 import type { Endpoint } from '../../../src/wire/endpoint.ts';
 import { envelopeOverheadBytes } from '../../../src/wire/envelope.ts';
-import { bulkBytesMin, type Lane } from '../../../src/wire/lane.ts';
+import { bulkBytesMin, type Channel } from '../../../src/wire/channel.ts';
 import type { NodeClock } from './clock.ts';
 import type { Disk } from './disk.ts';
 import type { EventQueue } from './event-queue.ts';
@@ -40,7 +40,7 @@ export interface GatewayPorts {
   readonly committed: (gateway: SimGateway) => void;
   /** Called with every effect except `send`. */
   readonly effect: (gateway: SimGateway, effect: Exclude<Effect, { kind: 'send' }>) => void;
-  readonly sent?: (gateway: SimGateway, to: Endpoint, lane: Lane, messages: readonly Message[]) => void;
+  readonly sent?: (gateway: SimGateway, to: Endpoint, channel: Channel, messages: readonly Message[]) => void;
   /** The process is about to end, and a merge that its readers have seen is not on disk. */
   readonly losesMerge?: (gateway: SimGateway) => void;
   readonly died: (gateway: SimGateway, why: string) => void;
@@ -275,9 +275,9 @@ export class SimGateway implements Host {
     return this.#ports.effect(this, effect);
   }
 
-  #send({ to, lane, bulk, message }: Extract<Effect, { kind: 'send' }>): void {
+  #send({ to, channel, bulk, message }: Extract<Effect, { kind: 'send' }>): void {
     const bytes = messageBytes(message);
-    if (lane === 'stream' || bytes > bodyBytesMax)
+    if (channel === 'stream' || bytes > bodyBytesMax)
       return this.#post(to, 'stream', [message], bytes, bulk || bytes >= bulkBytesMin);
     const place = `${to.address}:${to.port}`;
     const open = this.#packets.get(place);
@@ -300,16 +300,16 @@ export class SimGateway implements Host {
     this.#packets.clear();
   }
 
-  #post(to: Endpoint, lane: Lane, messages: readonly Message[], bytes: number, isBulk = false): void {
+  #post(to: Endpoint, channel: Channel, messages: readonly Message[], bytes: number, isBulk = false): void {
     const { network, sent } = this.#ports;
-    sent?.(this, to, lane, messages);
+    sent?.(this, to, channel, messages);
     const parcel: Parcel = { cluster: this.process.machine.cluster, messages };
     const { run } = this;
     network.send(
       this,
       this.endpoint,
       to,
-      isBulk ? 'bulk' : lane,
+      isBulk ? 'bulk' : channel,
       bytes + envelopeOverheadBytes,
       parcel,
       () => {

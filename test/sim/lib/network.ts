@@ -1,4 +1,4 @@
-import type { Lane } from '../../../src/wire/lane.ts';
+import type { Channel } from '../../../src/wire/channel.ts';
 import type { Endpoint } from '../../../src/wire/endpoint.ts';
 import { oneWayMs, type City } from './cities.ts';
 import type { EventQueue } from './event-queue.ts';
@@ -75,8 +75,8 @@ export type Cut = (from: Host, to: Host) => boolean;
 
 /**
  * A network with the delays between real cities, and with faults. Payloads are not copied.
- * - lane `packet`: each datagram is lost, duplicated and delayed independently;
- * - lane `stream`: messages arrive in order, and none is lost while the connection lasts. Opening one takes a round
+ * - channel `packet`: each datagram is lost, duplicated and delayed independently;
+ * - channel `stream`: messages arrive in order, and none is lost while the connection lasts. Opening one takes a round
  *   trip, and loss on the link costs time for retransmissions. A cut or a restart loses the messages on their way.
  * - `bulk`: a second stream between the same hosts.
  */
@@ -151,9 +151,9 @@ export class Network {
   /** Whether the stream of either direction delivers nothing for another second: it still waits out the retransmissions of a cut. */
   isHeldUpBetween(a: Host, b: Host): boolean {
     return ['stream', 'bulk']
-      .flatMap((lane) => [
-        this.#connections.get(a)?.get(lane + b.index),
-        this.#connections.get(b)?.get(lane + a.index),
+      .flatMap((channel) => [
+        this.#connections.get(a)?.get(channel + b.index),
+        this.#connections.get(b)?.get(channel + a.index),
       ])
       .some((connection) => connection?.broken === false && connection.arrivesMs > this.#queue.nowMs + 1000);
   }
@@ -163,7 +163,7 @@ export class Network {
     source: Host,
     from: Endpoint,
     to: Endpoint,
-    lane: Lane | 'bulk',
+    channel: Channel | 'bulk',
     bytes: number,
     payload: unknown,
     lost: () => void = () => {},
@@ -171,16 +171,16 @@ export class Network {
     const target = this.#places.get(to.address)?.get(to.port);
     const traffic = this.trafficOf(source);
     traffic.sentMessages += 1;
-    const wireBytes = bytes + (lane === 'packet' ? packetHeaderBytes : streamHeaderBytes);
+    const wireBytes = bytes + (channel === 'packet' ? packetHeaderBytes : streamHeaderBytes);
     traffic.sentBytes += wireBytes;
     if (target !== undefined && target.region !== source.region) {
       traffic.wanMessages += 1;
       traffic.wanBytes += wireBytes;
     }
-    if (lane === 'packet') {
+    if (channel === 'packet') {
       if (target !== undefined) this.#sendPacket(source, from, target, bytes, payload);
     } else if (target !== undefined) {
-      this.#sendStream(source, from, target, lane + target.index, bytes, payload, lost);
+      this.#sendStream(source, from, target, channel + target.index, bytes, payload, lost);
     } else {
       // No process listens there, and the connection is refused.
       this.#queue.after(refusedMs, lost);

@@ -13,7 +13,7 @@ afterEach(async () => {
   for (const end of ends.splice(0).toReversed()) await end();
 });
 
-const ofEachLane = [
+const ofEachClass = [
   'PUT session/renew/id',
   'PUT agent/check/pass/beat',
   'GET status/leader',
@@ -74,7 +74,7 @@ test("when two gateways at one address exceed Consul's 200 connections, no watch
   const replies = [...watch(copier)];
   for (const proxy of [copier, other]) {
     own(proxy, 16);
-    for (const line of [...ofEachLane, ...Array<string>(12).fill('GET kv/a')])
+    for (const line of [...ofEachClass, ...Array<string>(12).fill('GET kv/a')])
       replies.push(send(proxy, line));
   }
   await until(() => held.length >= 47 + 42 + 2 * (16 + 21));

@@ -149,12 +149,12 @@ test("a renewal is served while the gateway's own connections are stuck, and the
   expect([(await send('PUT session/renew/id')).status, stuck.length]).toEqual([200, 16]);
 });
 
-test('delays are measured by lane, and without refusals, lists and reads that any server may serve', async () => {
+test('delays are measured by class, and without refusals, lists and reads that any server may serve', async () => {
   const add = jest.spyOn(proxy.clients, 'add');
   consul.bend = ({ url }) => ({ status: url.includes('denied') ? 403 : 200, body: '' });
   const left = ['PUT kv/denied', 'GET kv/a?max_stale=5s', 'GET kv/a?recurse', 'GET kv/a?dc=far'];
   for (const line of [...left, 'GET kv/a?stale', 'GET kv/a', 'PUT kv/a']) await send(line);
-  expect(add.mock.calls.map(([, lane]) => lane)).toEqual(['stale', 'read', 'write']);
+  expect(add.mock.calls.map(([, requestClass]) => requestClass)).toEqual(['stale', 'read', 'write']);
 });
 
 test('requests for a silent datacenter keep their places after their clients have left, as they do at Consul', async () => {

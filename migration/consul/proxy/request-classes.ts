@@ -8,7 +8,7 @@ import { signOfLife } from '../../../compat/wire/signs-of-life.ts';
  * - `long`: lists and other requests that may take seconds when all is well;
  * - `abroad`: requests for other datacenters, which may be silent.
  */
-export const lanes = [
+export const requestClasses = [
   'renewal',
   'check',
   'probe',
@@ -20,11 +20,11 @@ export const lanes = [
   'long',
   'abroad',
 ] as const;
-export type Lane = (typeof lanes)[number];
+export type RequestClass = (typeof requestClasses)[number];
 
-/** Where a request waits. The clients of a lane take turns. */
+/** Where a request waits. The clients of a class take turns. */
 export interface Turn {
-  readonly lane: Lane;
+  readonly requestClass: RequestClass;
   readonly client: string;
   /** Set for a list: who builds it, or that it may be the monitor of a semaphore. Each kind has its own cap. */
   readonly list?: 'leader' | 'server' | 'monitor';
@@ -40,28 +40,29 @@ export function turnOf(request: UpstreamRequest, datacenter: string): Turn {
   const { method, path, client = '' } = request;
   const other = otherDatacenterOf(path, datacenter);
   const sign = signOfLife(method, path);
-  if (other !== undefined) return { lane: 'abroad', client: sign === undefined ? other : `${other} ${sign}` };
+  if (other !== undefined)
+    return { requestClass: 'abroad', client: sign === undefined ? other : `${other} ${sign}` };
   // The stale look-up of a token stands in for one that waits for a leader.
   const isRead = method === 'GET' || isReadingTxn(request);
   const isStale = isRead && /[?&]stale\b/.test(path);
   // Any consistent watch of a prefix looks like the monitor of a semaphore, however large the prefix is.
   if (sign === 'monitor' && !isStale && lists.test(path))
-    return { lane: sign, client: `list ${client}`, list: 'monitor' };
-  if (sign !== undefined && !isStale) return { lane: sign, client };
+    return { requestClass: sign, client: `list ${client}`, list: 'monitor' };
+  if (sign !== undefined && !isStale) return { requestClass: sign, client };
   // These queries wait for minutes, so all of them together count as one client.
-  if (request.blocksMs !== undefined) return { lane: 'long', client: 'blocking' };
+  if (request.blocksMs !== undefined) return { requestClass: 'long', client: 'blocking' };
   const isUpload = request.body !== undefined && !(request.body instanceof Uint8Array);
-  if (isUpload || lengthy.test(path)) return { lane: 'long', client };
+  if (isUpload || lengthy.test(path)) return { requestClass: 'long', client };
   if (lists.test(path)) {
     const list = isStale ? 'server' : 'leader';
-    return { lane: 'long', client: `${list} ${client}`, list };
+    return { requestClass: 'long', client: `${list} ${client}`, list };
   }
   // The agent serves its own endpoints without a leader.
-  if (isRead) return { lane: isStale || path.startsWith('/v1/agent/') ? 'stale' : 'read', client };
-  return { lane: 'write', client };
+  if (isRead) return { requestClass: isStale || path.startsWith('/v1/agent/') ? 'stale' : 'read', client };
+  return { requestClass: 'write', client };
 }
 
-/** Consul serves such a transaction without its log. The body is not parsed, because a wrong guess only changes the lane. */
+/** Consul serves such a transaction without its log. The body is not parsed, because a wrong guess only changes the class. */
 function isReadingTxn({ path, body }: UpstreamRequest): boolean {
   if (!path.startsWith('/v1/txn') || !(body instanceof Uint8Array)) return false;
   const text = Buffer.from(body.buffer, body.byteOffset, body.length).toString('latin1');
