@@ -87,8 +87,8 @@ const names = 'list, install, use or remove';
 function pools(rows: readonly KeyringRow[], primary: boolean): string {
   return rows
     .map(({ WAN, Datacenter, Keys, PrimaryKeys, Messages, NumNodes }) => {
-      const held = Object.entries((primary ? PrimaryKeys : Keys) ?? {});
-      const lines = held.map(([key, nodes]) => `  ${key} [${nodes}/${NumNodes}]`);
+      const keys = Object.entries((primary ? PrimaryKeys : Keys) ?? {});
+      const lines = keys.map(([key, nodes]) => `  ${key} [${nodes}/${NumNodes}]`);
       const said = Object.entries(Messages ?? {}).map(([from, text]) => `  ===> ${from}: ${text}`);
       return `\n${[`${WAN ? 'WAN' : `${Datacenter} (LAN)`}:`, ...said, ...lines].join('\n')}`;
     })

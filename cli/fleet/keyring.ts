@@ -85,10 +85,10 @@ const orders = [
 export function renderKeyring(rows: readonly KeyringRow[]): string {
   return rows
     .map(({ WAN, Datacenter, Keys, PrimaryKeys, NumNodes }) => {
-      const lines = Object.entries(Keys ?? {}).map(([key, held]) => {
+      const lines = Object.entries(Keys ?? {}).map(([key, existing]) => {
         const primary = PrimaryKeys?.[key] ?? 0;
         const use = primary === 0 ? '' : primary === NumNodes ? ' primary' : ` primary on ${primary}`;
-        return `  ${key} [${held}/${NumNodes}]${use}`;
+        return `  ${key} [${existing}/${NumNodes}]${use}`;
       });
       return [`${WAN ? 'WAN' : `${Datacenter} (LAN)`}:`, ...lines].join('\n');
     })

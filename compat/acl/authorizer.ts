@@ -114,9 +114,9 @@ function mergedRules(all: readonly NamedRule[]): Iterable<NamedRule> {
   const merged = new Map<string, NamedRule>();
   for (const rule of all) {
     const id = `${rule.resource} ${rule.isPrefix} ${nameBytes(rule.name)}`;
-    const held = merged.get(id) ?? rule;
-    const winner = prevailing(rule, held);
-    const intentions = strongest(rule.intentions, held.intentions);
+    const existing = merged.get(id) ?? rule;
+    const winner = prevailing(rule, existing);
+    const intentions = strongest(rule.intentions, existing.intentions);
     merged.set(id, intentions === undefined ? winner : { ...winner, intentions });
   }
   return merged.values();

@@ -114,8 +114,8 @@ export class FleetAccess implements AccessControl {
   resolve(given: string): Resolution | Promise<Resolution> {
     const { tokens, catchUp, fleetMs, nodeName, staleLimit } = this.#options;
     const secret = given === '' ? anonymousSecret : given;
-    const held = this.#resolved.get(secret);
-    if (held === undefined && secret === tokens.get('agent_recovery')) {
+    const existing = this.#resolved.get(secret);
+    if (existing === undefined && secret === tokens.get('agent_recovery')) {
       const rights = authorizerOf([recoveryRules(nodeName)], 'deny');
       return {
         kind: 'caller',
@@ -129,8 +129,8 @@ export class FleetAccess implements AccessControl {
     // Nobody can revoke the anonymous token.
     const stale = secret === anonymousSecret ? undefined : staleLimit?.problem();
     if (stale !== undefined) return { kind: 'unavailable', message: stale };
-    if (held !== undefined)
-      return held.expiresMs !== 0 && held.expiresMs <= fleetMs() ? notFound : held.resolution;
+    if (existing !== undefined)
+      return existing.expiresMs !== 0 && existing.expiresMs <= fleetMs() ? notFound : existing.resolution;
     return (
       this.#look(secret, catchUp.isAlone) ??
       // Where not all answer, what was missing may still have come from those that do.

@@ -152,7 +152,7 @@ export function openAcl(parts: AclParts): Acl {
     // Another server may already take a token of which this one is about to hear.
     untilComplete: () =>
       fleet.isComplete && rootLeaderId(fleet) !== undefined
-        ? inTime(fleet.clock, fleet.holdMs, completed)
+        ? inTime(fleet.clock, fleet.ownerWaitMs, completed)
         : undefined,
   });
   const stopHearing = loop.onCommit((touched) => {

@@ -44,7 +44,7 @@ export type RevocationsFleet = Pick<
   | 'confirm'
   | 'groups'
   | 'hasUpTo'
-  | 'holdMs'
+  | 'ownerWaitMs'
   | 'members'
   | 'origins'
   | 'self'
@@ -72,8 +72,8 @@ export class Revocations {
    * whether it may be acknowledged.
    */
   async tell(writerIds: readonly string[]): Promise<boolean> {
-    const { clock, holdMs } = this.#fleet;
-    const dueMs = clock.monoMs() + holdMs;
+    const { clock, ownerWaitMs } = this.#fleet;
+    const dueMs = clock.monoMs() + ownerWaitMs;
     this.note(writerIds);
     const told = this.#packed();
     const silent = new Set(this.#neighbours().filter(({ facts }) => hearsRevocations(facts)));
@@ -112,7 +112,7 @@ export class Revocations {
 
   /** Rule 3. Resolves to whether this replica has all that its region had acknowledged before the call. */
   untilCurrent(): Promise<boolean> {
-    return this.#until(this.#fleet.holdMs);
+    return this.#until(this.#fleet.ownerWaitMs);
   }
 
   /** Rule 2, before a token is resolved. Undefined: the copy may be used now. */
@@ -163,7 +163,7 @@ export class Revocations {
     const asked = neighbours.filter(isLive).map(async (member) => {
       // A gateway of the last release cannot reply. It counts, or an upgrade would leave a group without a quorum.
       if (hearsRevocations(member.facts)) {
-        const told = await this.#call(member, encode([]), fleet.holdMs);
+        const told = await this.#call(member, encode([]), fleet.ownerWaitMs);
         if (told === undefined || !(await this.#fetch(told, member.facts.id).catch(() => false))) return;
       }
       replied.push(member);

@@ -72,9 +72,9 @@ export const templates: ReadonlyMap<string, Template> = new Map(
 /** Why a template cannot be linked with this value of its variable. */
 export function templateProblem(template: string, name: string): string | undefined {
   const quoted = JSON.stringify(template);
-  const held = templates.get(template);
-  if (held === undefined) return `no such ACL templated policy with Name ${quoted}`;
-  if (held.isName?.(name) !== false) return undefined;
+  const existing = templates.get(template);
+  if (existing === undefined) return `no such ACL templated policy with Name ${quoted}`;
+  if (existing.isName?.(name) !== false) return undefined;
   const why =
     name === ''
       ? 'name is required'
@@ -84,6 +84,6 @@ export function templateProblem(template: string, name: string): string | undefi
 
 /** The `TemplateID` of a template; '' for an unknown one. */
 export function templateId(template: string): string {
-  const held = templates.get(template);
-  return held === undefined ? '' : `00000000-0000-0000-0000-00000000000${held.number}`;
+  const existing = templates.get(template);
+  return existing === undefined ? '' : `00000000-0000-0000-0000-00000000000${existing.number}`;
 }

@@ -111,16 +111,17 @@ export class TokenCache {
   /** See `AccessControl.resolve`. */
   resolve(secret: string, queueAs?: string): Resolution | Promise<Resolution> {
     const { monoMs, expiryClockMs, downPolicy } = this.#options;
-    const held = this.#tokens.get(keyOf(secret));
-    if (held === undefined || this.#newTokens.has(secret)) return this.#newTokens.resolve(secret, queueAs);
+    const existing = this.#tokens.get(keyOf(secret));
+    if (existing === undefined || this.#newTokens.has(secret))
+      return this.#newTokens.resolve(secret, queueAs);
     // Expiry counts at once, whether the store answers or not.
-    if (held.expiresMs !== undefined && held.expiresMs <= expiryClockMs()) return notFound;
-    const isOutdated = held.generation < this.#generation;
-    if (!isOutdated && monoMs() < held.untilMs) return held.resolution;
+    if (existing.expiresMs !== undefined && existing.expiresMs <= expiryClockMs()) return notFound;
+    const isOutdated = existing.generation < this.#generation;
+    if (!isOutdated && monoMs() < existing.untilMs) return existing.resolution;
     const policy = isOutdated && downPolicy === 'async-cache' ? 'extend-cache' : downPolicy;
     const asked = this.#ask(secret, policy === 'extend-cache');
     const waits = policy !== 'async-cache' && !(policy === 'extend-cache' && this.#isSilent);
-    return waits ? asked : held.resolution;
+    return waits ? asked : existing.resolution;
   }
 
   /** To be called when a token, role or policy has changed. What was known of it no longer counts, even while the store is down. */
@@ -128,8 +129,8 @@ export class TokenCache {
     this.#policies.expire(id);
     this.#roles.expire(id);
     for (const changes of this.#changesMeanwhile) changes.add(id);
-    for (const [key, held] of [...this.#tokens])
-      if (held.madeOf?.includes(id) === true) this.#tokens.delete(key);
+    for (const [key, existing] of [...this.#tokens])
+      if (existing.madeOf?.includes(id) === true) this.#tokens.delete(key);
   }
 
   /** To be called when any token, or anything at all, may have changed. What was known of it counts only while the store is down. */
@@ -178,8 +179,8 @@ export class TokenCache {
       void this.#options.sleep(patienceMs, done).then(() => {
         if (done.aborted) return;
         this.#isSilent = true;
-        const held = this.#tokens.get(keyOf(secret));
-        if (held !== undefined) resolve(held.resolution);
+        const existing = this.#tokens.get(keyOf(secret));
+        if (existing !== undefined) resolve(existing.resolution);
       });
     });
   }
@@ -240,9 +241,11 @@ export class TokenCache {
 
   /** Each login outdates all tokens. Their permissions need not be worked out again for that. */
   #unchanged(secret: string, token: TokenRecord): Resolved | undefined {
-    const held = this.#tokens.get(keyOf(secret));
-    if (held === undefined || held.generation < this.#rulesGeneration) return undefined;
-    return this.#options.monoMs() < held.untilMs && isDeepStrictEqual(held.token, token) ? held : undefined;
+    const existing = this.#tokens.get(keyOf(secret));
+    if (existing === undefined || existing.generation < this.#rulesGeneration) return undefined;
+    return this.#options.monoMs() < existing.untilMs && isDeepStrictEqual(existing.token, token)
+      ? existing
+      : undefined;
   }
 
   async #callerOf(secret: string, token: TokenRecord): Promise<Omit<Resolved, 'expiresMs' | 'generation'>> {
@@ -273,11 +276,12 @@ export class TokenCache {
   #whileDown(secret: string, error: unknown): Resolution {
     const { monoMs, tokenTtlMs } = this.#options;
     const downPolicy = error instanceof TokenUndecided ? 'extend-cache' : this.#options.downPolicy;
-    const held = this.#tokens.get(keyOf(secret));
+    const existing = this.#tokens.get(keyOf(secret));
     const keeps = downPolicy === 'extend-cache' || downPolicy === 'async-cache';
-    if (keeps && held !== undefined) {
-      if (held.resolution.kind === 'caller') this.#keep(secret, { ...held, untilMs: monoMs() + tokenTtlMs });
-      return held.resolution;
+    if (keeps && existing !== undefined) {
+      if (existing.resolution.kind === 'caller')
+        this.#keep(secret, { ...existing, untilMs: monoMs() + tokenTtlMs });
+      return existing.resolution;
     }
     if (keeps) return { kind: 'unavailable', message: errorText(error) };
     const rights = authorizerOf([], downPolicy);
@@ -305,7 +309,7 @@ class Lasting<T> {
   readonly #read: (id: string) => Promise<T>;
   readonly #ttlMs: number;
   readonly #monoMs: () => number;
-  readonly #held = new LRUCache<string, Dated<T>>(lastingLimit);
+  readonly #cached = new LRUCache<string, Dated<T>>(lastingLimit);
   /** A thousand tokens that arrive together may all link to one policy. */
   readonly #reading = new Map<string, Promise<Dated<T>>>();
 
@@ -316,26 +320,26 @@ class Lasting<T> {
   }
 
   expire(id: string): void {
-    this.#held.delete(id);
+    this.#cached.delete(id);
     this.#reading.delete(id);
   }
 
   clear(): void {
-    this.#held.clear();
+    this.#cached.clear();
     this.#reading.clear();
   }
 
   async get(id: string): Promise<Dated<T>> {
-    const held = this.#held.get(id);
+    const existing = this.#cached.get(id);
     const atMs = this.#monoMs();
-    if (held !== undefined && atMs < held.untilMs) return held;
+    if (existing !== undefined && atMs < existing.untilMs) return existing;
     const underWay = this.#reading.get(id);
     if (underWay !== undefined) return underWay;
     const reading = this.#read(id).then((value) => ({ value, untilMs: atMs + this.#ttlMs }));
     this.#reading.set(id, reading);
     try {
       const read = await reading;
-      if (this.#reading.get(id) === reading) this.#held.set(id, read);
+      if (this.#reading.get(id) === reading) this.#cached.set(id, read);
       return read;
     } finally {
       if (this.#reading.get(id) === reading) this.#reading.delete(id);

@@ -60,13 +60,13 @@ function coordinateCommands(
   return [{ kind: 'coordinate-update', coordinate: { node, segment: '', ...coordinate } }];
 }
 
-function holds(bytes: Uint8Array | null | undefined, value: object): boolean {
+function isEncodingOf(bytes: Uint8Array | null | undefined, value: object): boolean {
   return bytes !== null && bytes !== undefined && bytesEqual(bytes, encodeValue(value));
 }
 
 /** A copy from Consul is written again even if it is equal. Only the version tells other gateways that this one has the entry. */
 function isPublished(row: Row | undefined, value: object, { isGateway }: WantedCatalog): boolean {
-  return row !== undefined && holds(row.value, value) && (!isGateway || isGatewayVersion(row));
+  return row !== undefined && isEncodingOf(row.value, value) && (!isGateway || isGatewayVersion(row));
 }
 
 const serfHealthId = 'serfHealth';
@@ -97,7 +97,7 @@ function nodeCommands(view: ReadView, wanted: WantedCatalog): readonly CatalogCo
   }
   const alive = aliveHealth(node.node);
   const health = view.get(Kind.memberHealth, catalogKey(node.node, alive.checkId));
-  if (commands.length > 0 || !holds(health?.value, alive)) {
+  if (commands.length > 0 || !isEncodingOf(health?.value, alive)) {
     commands.push({ kind: 'member-health', node: node.node, check: alive });
   }
   return commands;

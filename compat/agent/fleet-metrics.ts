@@ -93,9 +93,9 @@ function membersByState(fleet: FleetPort): readonly GaugeValue[] {
   const counts = new Map<string, { region: string; state: string; count: number }>();
   for (const { state, facts } of fleet.members('lan')) {
     const key = `${state} ${facts.region}`;
-    const held = counts.get(key) ?? { region: facts.region, state, count: 0 };
-    held.count += 1;
-    counts.set(key, held);
+    const existing = counts.get(key) ?? { region: facts.region, state, count: 0 };
+    existing.count += 1;
+    counts.set(key, existing);
   }
   return [...counts.values()].map(({ region, state, count }) => ({
     labels: { region, state },
@@ -115,9 +115,9 @@ function ofOrigins(
 
 /** Reads the counters once for all metrics that are read together: there are about a hundred of each. */
 function sharedCounters(fleet: FleetPort): FleetPort['counters'] {
-  let held: ReturnType<FleetPort['counters']> | undefined;
+  let existing: ReturnType<FleetPort['counters']> | undefined;
   return () => {
-    if (held === undefined) queueMicrotask(() => (held = undefined));
-    return (held ??= fleet.counters());
+    if (existing === undefined) queueMicrotask(() => (existing = undefined));
+    return (existing ??= fleet.counters());
   };
 }

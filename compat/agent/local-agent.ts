@@ -74,7 +74,7 @@ export class LocalAgent implements LocalPort {
   readonly #options: LocalAgentOptions;
   readonly #ports: RunnerPorts;
   #node: NodeValue;
-  readonly #held: LocalState;
+  readonly #state: LocalState;
   readonly #rights: PublishingRights;
   readonly #runner: CheckRunner;
   readonly #checkListeners = new Set<() => void>();
@@ -89,8 +89,8 @@ export class LocalAgent implements LocalPort {
     this.#ports = options.ports ?? systemPorts;
     this.#node = ownNode(options.gateway);
     const { checks } = options.config;
-    this.#held = new LocalState(options.view, this.#node.node, (checkId) => this.#runner.shown(checkId));
-    this.#rights = new PublishingRights(this.#held, this.#node.node, options);
+    this.#state = new LocalState(options.view, this.#node.node, (checkId) => this.#runner.shown(checkId));
+    this.#rights = new PublishingRights(this.#state, this.#node.node, options);
     this.#runner = new CheckRunner({
       onUpdate: (update) => this.#onUpdate(update),
       onServicesDue: (due) => this.#reap(due),
@@ -101,7 +101,7 @@ export class LocalAgent implements LocalPort {
         isOwnNode: (node) => node === '' || node.toLowerCase() === this.#node.node.toLowerCase(),
         ownChecks: () => this.checks().values(),
         hasOwnService: (id) =>
-          (id === serverServiceId && options.isClient !== true) || this.#held.services.has(id),
+          (id === serverServiceId && options.isClient !== true) || this.#state.services.has(id),
         onOwnChange: (listener) => {
           this.#checkListeners.add(listener);
           return () => this.#checkListeners.delete(listener);
@@ -131,15 +131,15 @@ export class LocalAgent implements LocalPort {
     this.#runner.agentTls = tls.value;
     const definitions = readDefinitions(this.#options.config);
     if (!definitions.ok) throw new StartupError(definitions.error);
-    const orphans = this.#held.load(definitions.value);
-    const problem = this.#held.missingService(definitions.value);
+    const orphans = this.#state.load(definitions.value);
+    const problem = this.#state.missingService(definitions.value);
     if (problem !== undefined) throw new StartupError(problem);
     for (const { register, why } of orphans) {
       this.#options.log.warn({ check: register.key, why }, 'A stored check was dropped');
     }
-    const { deletes } = this.#held.applyDefinitions(definitions.value);
-    if (outageMs !== undefined) this.#held.forgetResults(outageMs);
-    this.#held.adoptTags();
+    const { deletes } = this.#state.applyDefinitions(definitions.value);
+    if (outageMs !== undefined) this.#state.forgetResults(outageMs);
+    this.#state.adoptTags();
     const wasCopiedOver = this.#isCopiedOver();
     const outcome = await this.#propose(
       [],
@@ -174,7 +174,7 @@ export class LocalAgent implements LocalPort {
       checks: { ...config.checks, enableScriptChecks, enableLocalScriptChecks },
     });
     if (!definitions.ok) return { kind: 'refused', status: 500, message: definitions.error };
-    const problem = this.#held.missingService(definitions.value);
+    const problem = this.#state.missingService(definitions.value);
     if (problem !== undefined) return { kind: 'refused', status: 500, message: problem };
     const tls = readCheckTls(config.checks.agentTls);
     if (!tls.ok) return { kind: 'refused', status: 500, message: tls.error };
@@ -183,7 +183,7 @@ export class LocalAgent implements LocalPort {
     this.#runner.agentTls = tls.value;
     this.#node = ownNode(this.#options.gateway);
     this.#runner.discardOutput = config.checks.discardOutput;
-    const { deletes, droppedChecks } = this.#held.applyDefinitions(definitions.value);
+    const { deletes, droppedChecks } = this.#state.applyDefinitions(definitions.value);
     this.#stopChecks(droppedChecks);
     this.#alignRunner();
     this.#changed();
@@ -191,32 +191,34 @@ export class LocalAgent implements LocalPort {
   }
 
   services(): ReadonlyMap<string, ServiceValue> {
-    return new Map(this.#held.services.sorted().map(([id, { value }]) => [id, value]));
+    return new Map(this.#state.services.sorted().map(([id, { value }]) => [id, value]));
   }
 
   checks(): ReadonlyMap<string, CheckValue> {
-    return new Map(this.#held.checks.sorted().map(([id, check]) => [id, this.#held.shownValue(check)]));
+    return new Map(this.#state.checks.sorted().map(([id, check]) => [id, this.#state.shownValue(check)]));
   }
 
   /** All that the catalog is to show of this node, ordered by id. */
   published(): {
     readonly node: NodeValue;
     readonly services: readonly LocalService[];
-    readonly checks: readonly { readonly held: LocalCheck; readonly value: CheckValue }[];
+    readonly checks: readonly { readonly registered: LocalCheck; readonly value: CheckValue }[];
   } {
     return {
       node: this.#node,
-      services: this.#held.publishedServices(),
-      checks: this.#held.publishedChecks().map((held) => ({ held, value: this.#held.publishedValue(held) })),
+      services: this.#state.publishedServices(),
+      checks: this.#state
+        .publishedChecks()
+        .map((registered) => ({ registered, value: this.#state.publishedValue(registered) })),
     };
   }
 
   /** All services and checks, also those that the catalog does not show because another id differs from theirs only in case. */
   registered(): { readonly services: readonly LocalService[]; readonly checks: readonly LocalCheck[] } {
-    const { services, checks } = this.#held;
+    const { services, checks } = this.#state;
     return {
-      services: services.sorted().map(([, held]) => held),
-      checks: checks.sorted().map(([, held]) => held),
+      services: services.sorted().map(([, registered]) => registered),
+      checks: checks.sorted().map(([, registered]) => registered),
     };
   }
 
@@ -227,30 +229,33 @@ export class LocalAgent implements LocalPort {
     if (service.id.toLowerCase() === serverServiceId) return refuse(400, reservedId('service', service.id));
     const reserved = checks.find(({ checkId }) => isReservedCheck(checkId));
     if (reserved !== undefined) return refuse(400, reservedId('check', reserved.checkId));
-    const hadClashes = this.#held.hasClashes;
-    const dropped = this.#held.replacedChecks(service.id, checks, replaceChecks);
-    const kept = this.#held.checksOf(service.id).flatMap(([id]) => (dropped.includes(id) ? [] : id));
+    const hadClashes = this.#state.hasClashes;
+    const dropped = this.#state.replacedChecks(service.id, checks, replaceChecks);
+    const kept = this.#state.checksOf(service.id).flatMap(([id]) => (dropped.includes(id) ? [] : id));
     const tooLarge = this.#overLimit(service, [
       ...new Set([...kept, ...checks.map(({ checkId }) => checkId)]),
     ]);
     if (tooLarge !== undefined) return tooLarge;
-    for (const id of dropped) this.#held.checks.delete(id);
+    for (const id of dropped) this.#state.checks.delete(id);
     this.#stopChecks(dropped);
     const value: ServiceValue = { ...service, node: this.#node.node };
     const local = { value, source: 'api', token } as const;
-    this.#held.services.register(service.id, local);
-    const held = checks.map((definition) => this.#held.putCheck(definition, 'api', token));
-    const puts = [...this.#held.servicePuts(local), ...held.flatMap((check) => this.#held.checkPuts(check))];
-    const outcome = this.#propose(puts, dropped.flatMap(this.#held.checkRegisters.deletes), [
+    this.#state.services.register(service.id, local);
+    const registered = checks.map((definition) => this.#state.putCheck(definition, 'api', token));
+    const puts = [
+      ...this.#state.servicePuts(local),
+      ...registered.flatMap((check) => this.#state.checkPuts(check)),
+    ];
+    const outcome = this.#propose(puts, dropped.flatMap(this.#state.checkRegisters.deletes), [
       ...dropped.map((id) => deregisterCommand(this.#node.node, '', id)),
       // With all of its checks, because they contain the service's name and tags.
       registerCommand(
         this.#node,
         value,
-        this.#held.checksOf(service.id).map(([, check]) => this.#held.publishedValue(check)),
+        this.#state.checksOf(service.id).map(([, check]) => this.#state.publishedValue(check)),
       ),
     ]);
-    for (const check of held) this.#run(check);
+    for (const check of registered) this.#run(check);
     this.#changed();
     return this.#logged(this.#withClashesSettled(outcome, hadClashes), 'Synced service', {
       service: service.id,
@@ -258,14 +263,14 @@ export class LocalAgent implements LocalPort {
   }
 
   deregisterService(id: string): Promise<AgentOutcome> {
-    if (!this.#held.services.has(id)) return refuse(404, unknownService(id));
-    const [hadClashes, wasPublished] = [this.#held.hasClashes, this.#held.publishesService(id)];
-    const checks = this.#held.dropService(id);
+    if (!this.#state.services.has(id)) return refuse(404, unknownService(id));
+    const [hadClashes, wasPublished] = [this.#state.hasClashes, this.#state.publishesService(id)];
+    const checks = this.#state.dropService(id);
     this.#stopChecks(checks);
     this.#changed();
     const outcome = this.#propose(
       [],
-      [...this.#held.serviceRegisters.deletes(id), ...checks.flatMap(this.#held.checkRegisters.deletes)],
+      [...this.#state.serviceRegisters.deletes(id), ...checks.flatMap(this.#state.checkRegisters.deletes)],
       wasPublished ? [deregisterCommand(this.#node.node, id, '')] : [],
     );
     return this.#logged(this.#withClashesSettled(outcome, hadClashes), 'Deregistered service', {
@@ -275,27 +280,27 @@ export class LocalAgent implements LocalPort {
 
   registerCheck({ check }: CheckRegistration, token = ''): Promise<AgentOutcome> {
     if (isReservedCheck(check.checkId)) return refuse(400, reservedId('check', check.checkId));
-    if (check.serviceId !== '' && !this.#held.services.has(check.serviceId)) {
+    if (check.serviceId !== '' && !this.#state.services.has(check.serviceId)) {
       return refuse(404, missingService(check.serviceId));
     }
     return (
-      this.#overLimit(undefined, [check.checkId]) ?? this.#addCheck(this.#held.putCheck(check, 'api', token))
+      this.#overLimit(undefined, [check.checkId]) ?? this.#addCheck(this.#state.putCheck(check, 'api', token))
     );
   }
 
   deregisterCheck(id: string): Promise<AgentOutcome> {
-    if (!this.#held.checks.has(id)) return refuse(404, unknownCheck(id));
-    const hadClashes = this.#held.hasClashes;
-    const commands = this.#held.publishesCheck(id) ? [deregisterCommand(this.#node.node, '', id)] : [];
+    if (!this.#state.checks.has(id)) return refuse(404, unknownCheck(id));
+    const hadClashes = this.#state.hasClashes;
+    const commands = this.#state.publishesCheck(id) ? [deregisterCommand(this.#node.node, '', id)] : [];
     this.#runner.stop(id);
-    this.#held.checks.delete(id);
+    this.#state.checks.delete(id);
     this.#changed();
-    const outcome = this.#propose([], this.#held.checkRegisters.deletes(id), commands);
+    const outcome = this.#propose([], this.#state.checkRegisters.deletes(id), commands);
     return this.#logged(this.#withClashesSettled(outcome, hadClashes), 'Deregistered check', { check: id });
   }
 
   updateCheck(id: string, status: CheckStatus, output: string): Promise<AgentOutcome> {
-    if (!this.#held.checks.has(id)) return refuse(404, unknownCheck(id));
+    if (!this.#state.checks.has(id)) return refuse(404, unknownCheck(id));
     this.#publishing = undefined;
     const beat = this.#runner.beat(id, status, output);
     if (!beat.ok) return refuse(500, beat.error);
@@ -313,14 +318,14 @@ export class LocalAgent implements LocalPort {
   }
 
   setMaintenance(serviceId: string | undefined, reason: string): Promise<AgentOutcome> {
-    if (serviceId !== undefined && !this.#held.services.has(serviceId)) {
+    if (serviceId !== undefined && !this.#state.services.has(serviceId)) {
       return refuse(404, unknownService(serviceId));
     }
-    if (this.#held.checks.has(maintenanceId(serviceId))) return Promise.resolve(done);
+    if (this.#state.checks.has(maintenanceId(serviceId))) return Promise.resolve(done);
     const tooLong = this.#overLimit(undefined, [maintenanceId(serviceId)]);
     if (tooLong !== undefined) return tooLong;
     const check = maintenanceCheck(serviceId, reason);
-    this.#held.checks.register(check.definition.checkId, check);
+    this.#state.checks.register(check.definition.checkId, check);
     this.#options.log.info(
       {
         ...(serviceId === undefined ? {} : { service: serviceId }),
@@ -331,11 +336,11 @@ export class LocalAgent implements LocalPort {
   }
 
   clearMaintenance(serviceId: string | undefined): Promise<AgentOutcome> {
-    if (serviceId !== undefined && !this.#held.services.has(serviceId)) {
+    if (serviceId !== undefined && !this.#state.services.has(serviceId)) {
       return refuse(404, unknownService(serviceId));
     }
     const id = maintenanceId(serviceId);
-    if (!this.#held.checks.has(id)) return Promise.resolve(done);
+    if (!this.#state.checks.has(id)) return Promise.resolve(done);
     this.#options.log.info(
       {
         ...(serviceId === undefined ? {} : { service: serviceId }),
@@ -361,7 +366,7 @@ export class LocalAgent implements LocalPort {
   /** Compares the catalog's entries of this node with the agent's state, and corrects them. */
   async sync(): Promise<AgentOutcome> {
     if (this.#options.leaving?.() === true) return done;
-    this.#held.adoptTags();
+    this.#state.adoptTags();
     const commands = await this.#diff();
     if (this.#rights.awaitsRights) this.#armSync(earlySyncMs);
     if (commands.length > 0)
@@ -370,7 +375,7 @@ export class LocalAgent implements LocalPort {
   }
 
   counts(): ReturnType<LocalState['counts']> {
-    return this.#held.counts();
+    return this.#state.counts();
   }
 
   /** After a short wait, each further one is twice as long, up to the usual interval. */
@@ -405,7 +410,7 @@ export class LocalAgent implements LocalPort {
       catalogDiff(this.#options.view, {
         node: this.#node,
         services: this.#catalogServices(),
-        checks: this.#held.publishedChecks().map((check) => this.#held.publishedValue(check)),
+        checks: this.#state.publishedChecks().map((check) => this.#state.publishedValue(check)),
         coordinate: this.#options.coordinates ? coordinateOrigin : undefined,
         isGateway: this.#options.isClient !== true,
       }),
@@ -414,16 +419,16 @@ export class LocalAgent implements LocalPort {
 
   /** A file may define a service with the id `consul`. As at Consul's leader, the server's own entry replaces it in the catalog. */
   #catalogServices(): readonly ServiceValue[] {
-    const held = this.#held.publishedServices().map(({ value }) => value);
-    if (this.#options.isClient === true) return held;
+    const registered = this.#state.publishedServices().map(({ value }) => value);
+    if (this.#options.isClient === true) return registered;
     return [
       serverService(this.#options.gateway),
-      ...held.filter(({ id }) => id.toLowerCase() !== serverServiceId),
+      ...registered.filter(({ id }) => id.toLowerCase() !== serverServiceId),
     ];
   }
 
   #alignRunner(): void {
-    for (const [id, check] of this.#held.checks.entries()) {
+    for (const [id, check] of this.#state.checks.entries()) {
       const running = this.#runner.definition(id);
       if (running === undefined || !sameDefinition(running, check.definition)) this.#run(check);
     }
@@ -435,10 +440,10 @@ export class LocalAgent implements LocalPort {
 
   #addCheck(check: LocalCheck): Promise<AgentOutcome> {
     const outcome = this.#propose(
-      this.#held.checkPuts(check),
+      this.#state.checkPuts(check),
       [],
-      this.#held.publishesCheck(check.definition.checkId)
-        ? [registerCommand(this.#node, undefined, [this.#held.publishedValue(check)])]
+      this.#state.publishesCheck(check.definition.checkId)
+        ? [registerCommand(this.#node, undefined, [this.#state.publishedValue(check)])]
         : [],
     );
     this.#run(check);
@@ -448,7 +453,7 @@ export class LocalAgent implements LocalPort {
 
   /** Where ids differ only in case, a change of one can also change which of the others the catalog shows. */
   #withClashesSettled(outcome: Promise<AgentOutcome>, hadClashes: boolean): Promise<AgentOutcome> {
-    if (!hadClashes && !this.#held.hasClashes) return outcome;
+    if (!hadClashes && !this.#state.hasClashes) return outcome;
     return outcome.then((first) => (first.kind === 'done' ? this.sync() : first));
   }
 
@@ -457,13 +462,13 @@ export class LocalAgent implements LocalPort {
   }
 
   #onUpdate({ checkId, status, output, statusChanged, publish }: CheckUpdate): void {
-    const check = this.#held.checks.get(checkId);
+    const check = this.#state.checks.get(checkId);
     if (check === undefined) return;
     if (statusChanged)
       this.#options.log[status === 'passing' ? 'info' : 'warn']({ check: checkId }, `Check is now ${status}`);
     if (publish) {
       const published = { ...check, published: { status, output } };
-      this.#held.checks.update(checkId, published);
+      this.#state.checks.update(checkId, published);
       const standing = this.#rights.standingOf(published);
       this.#publishing =
         standing instanceof Promise
@@ -475,14 +480,14 @@ export class LocalAgent implements LocalPort {
 
   /** Publishes the latest result of a check. */
   #publishCheck(checkId: string, standing: Standing): Promise<AgentOutcome> {
-    const check = this.#held.checks.get(checkId);
+    const check = this.#state.checks.get(checkId);
     // It may have been deregistered meanwhile.
-    if (check === undefined || !this.#held.publishesCheck(checkId)) return Promise.resolve(done);
+    if (check === undefined || !this.#state.publishesCheck(checkId)) return Promise.resolve(done);
     if (!this.#rights.mayPublish(check, standing)) {
       if (standing === 'unknown') this.#armSync(earlySyncMs);
       return Promise.resolve(done);
     }
-    const value = this.#held.publishedValue(check);
+    const value = this.#state.publishedValue(check);
     return this.#propose([], [], [registerCommand(this.#node, undefined, [value])]);
   }
 

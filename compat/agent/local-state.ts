@@ -79,8 +79,8 @@ export class LocalState {
 
   /** The token of the stored service or check. Data of old releases has none. */
   #tokenOf(row: Row): string {
-    const held = this.#view.get(Kind.registrationToken, tokenKey(row as RegisterDelete));
-    return held?.value ? decodeValue<{ readonly secret: string }>(held.value).secret : '';
+    const existing = this.#view.get(Kind.registrationToken, tokenKey(row as RegisterDelete));
+    return existing?.value ? decodeValue<{ readonly secret: string }>(existing.value).secret : '';
   }
 
   /** The last result of a check in the catalog, from which the check continues after a restart. */
@@ -179,13 +179,13 @@ export class LocalState {
 
   /** Takes over tags that were changed in the catalog, for services with EnableTagOverride. */
   adoptTags(): void {
-    for (const [id, held] of [...this.services.entries()]) {
-      if (!held.value.enableTagOverride || !this.publishesService(id)) continue;
+    for (const [id, existing] of [...this.services.entries()]) {
+      if (!existing.value.enableTagOverride || !this.publishesService(id)) continue;
       const row = getService(this.#view, this.#node, id);
       if (row === undefined) continue;
       const { tags } = serviceValue(row);
-      if (JSON.stringify(tags) === JSON.stringify(held.value.tags)) continue;
-      this.services.update(id, { ...held, value: { ...held.value, tags } });
+      if (JSON.stringify(tags) === JSON.stringify(existing.value.tags)) continue;
+      this.services.update(id, { ...existing, value: { ...existing.value, tags } });
     }
   }
 
@@ -198,15 +198,15 @@ export class LocalState {
     let shown = before === undefined ? undefined : this.shown(before);
     // Configured checks are not stored. After a restart they continue from the catalog's result.
     if (before === undefined && source === 'config') shown = this.#catalogResult(definition);
-    const held: LocalCheck = {
+    const existing: LocalCheck = {
       definition,
       maintenance: false,
       source,
       published: firstResult(definition, shown),
       token,
     };
-    this.checks.register(definition.checkId, held);
-    return held;
+    this.checks.register(definition.checkId, existing);
+    return existing;
   }
 
   /** Removes a service and its checks. Returns the ids of the checks. */
@@ -262,12 +262,14 @@ export class LocalState {
   }
 
   publishedServices(): readonly LocalService[] {
-    return this.services.sorted(({ value }) => this.publishesService(value.id)).map(([, held]) => held);
+    return this.services
+      .sorted(({ value }) => this.publishesService(value.id))
+      .map(([, existing]) => existing);
   }
 
   publishedChecks(): readonly LocalCheck[] {
     return this.checks
       .sorted(({ definition }) => this.publishesCheck(definition.checkId))
-      .map(([, held]) => held);
+      .map(([, existing]) => existing);
   }
 }

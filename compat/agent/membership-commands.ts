@@ -82,8 +82,10 @@ function healthCommands(
   node: string,
   check: CheckValue | undefined,
 ): readonly CatalogCommand[] {
-  const held = view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'))?.value ?? undefined;
+  const existing = view.get(Kind.memberHealth, catalogKey(node, 'serfHealth'))?.value ?? undefined;
   const same =
-    check === undefined ? held === undefined : held !== undefined && bytesEqual(held, encodeValue(check));
+    check === undefined
+      ? existing === undefined
+      : existing !== undefined && bytesEqual(existing, encodeValue(check));
   return same ? [] : [{ kind: 'member-health', node, check }];
 }

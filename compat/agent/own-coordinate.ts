@@ -47,8 +47,8 @@ export class OwnCoordinate {
     const { node, fleet, view, propose } = this.#options;
     const now = fleet.coordinate();
     if (now === undefined) return;
-    const held = coordinateSet(view, node).get('');
-    if (held !== undefined && !movedNoticeably(held, now)) return;
+    const existing = coordinateSet(view, node).get('');
+    if (existing !== undefined && !movedNoticeably(existing, now)) return;
     const { vec, error, adjustment, height } = now;
     const coordinate = { node, segment: '', vec, error, adjustment, height };
     // A local command, because the node is this gateway's own. A failed write is repeated with the next change.
@@ -60,14 +60,14 @@ export class OwnCoordinate {
 }
 
 /** Whether the coordinate or its error has changed noticeably. */
-export function movedNoticeably(held: Coordinate, now: Coordinate): boolean {
+export function movedNoticeably(existing: Coordinate, now: Coordinate): boolean {
   const way =
-    distance(held.vec, now.vec) +
-    Math.abs(held.height - now.height) +
-    Math.abs(held.adjustment - now.adjustment);
+    distance(existing.vec, now.vec) +
+    Math.abs(existing.height - now.height) +
+    Math.abs(existing.adjustment - now.adjustment);
   const fromOrigin = distance(now.vec, []) + now.height;
   if (way > Math.max(movedSecondsMin, movedPartMin * fromOrigin)) return true;
-  return now.error > 2 * held.error || held.error > 2 * now.error;
+  return now.error > 2 * existing.error || existing.error > 2 * now.error;
 }
 
 function distance(a: readonly number[], b: readonly number[]): number {

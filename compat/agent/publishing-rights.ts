@@ -17,48 +17,51 @@ export interface PublishingOptions {
 
 /** Decides by their tokens which services and checks of the agent may be published in the catalog. */
 export class PublishingRights {
-  readonly #held: LocalState;
+  readonly #state: LocalState;
   readonly #node: string;
   readonly #options: PublishingOptions;
   /** Something was not published because nobody could tell what its token may do. */
   awaitsRights = false;
 
-  constructor(held: LocalState, node: string, options: PublishingOptions) {
-    this.#held = held;
+  constructor(existing: LocalState, node: string, options: PublishingOptions) {
+    this.#state = existing;
     this.#node = node;
     this.#options = options;
   }
 
   /** The commands that the tokens allow. `wanted` is called once the rights are known, so that it sees the newest state. */
   async allowed(wanted: () => readonly CatalogCommand[]): Promise<readonly CatalogCommand[]> {
-    const registered = [...this.#held.services.sorted(), ...this.#held.checks.sorted()].map(
-      ([, held]) => held,
+    const registered = [...this.#state.services.sorted(), ...this.#state.checks.sorted()].map(
+      ([, existing]) => existing,
     );
     const standings = new Map<string, Standing>();
     await Promise.all(
-      registered.map(async (held) => standings.set(describe(held).join(' '), await this.standingOf(held))),
+      registered.map(async (existing) =>
+        standings.set(describe(existing).join(' '), await this.standingOf(existing)),
+      ),
     );
     this.awaitsRights = false;
     return wanted().filter((command) => {
       // A gateway's own entry needs no token, also if a file defines a service with its id.
       if (command.kind !== 'catalog-register' || command.service?.id === serverServiceId) return true;
-      const held =
+      const existing =
         command.service === undefined
-          ? this.#held.checks.get(command.checks[0]?.checkId ?? '')
-          : this.#held.services.get(command.service.id);
+          ? this.#state.checks.get(command.checks[0]?.checkId ?? '')
+          : this.#state.services.get(command.service.id);
       // One that came meanwhile was published by whoever registered it.
       return (
-        held === undefined || this.mayPublish(held, standings.get(describe(held).join(' ')) ?? 'allowed')
+        existing === undefined ||
+        this.mayPublish(existing, standings.get(describe(existing).join(' ')) ?? 'allowed')
       );
     });
   }
 
-  standingOf(held: LocalService | LocalCheck): Standing | Promise<Standing> {
+  standingOf(existing: LocalService | LocalCheck): Standing | Promise<Standing> {
     const { standingOf, configFileToken } = this.#options;
-    const token = held.token || (held.source === 'config' ? (configFileToken?.() ?? '') : '');
+    const token = existing.token || (existing.source === 'config' ? (configFileToken?.() ?? '') : '');
     if (standingOf === undefined || token === '') return 'allowed';
-    const serviceId = 'value' in held ? held.value.id : held.definition.serviceId;
-    const name = this.#held.services.get(serviceId)?.value.service;
+    const serviceId = 'value' in existing ? existing.value.id : existing.definition.serviceId;
+    const name = this.#state.services.get(serviceId)?.value.service;
     return standingOf(
       name === undefined
         ? { token, resource: 'node', name: this.#node }
@@ -67,13 +70,13 @@ export class PublishingRights {
   }
 
   /** Says why something is not published; the agent's own state stays, as in Consul. */
-  mayPublish(held: LocalService | LocalCheck, standing: Standing): boolean {
+  mayPublish(existing: LocalService | LocalCheck, standing: Standing): boolean {
     if (standing === 'allowed') return true;
     if (standing === 'unknown') {
       this.awaitsRights = true;
       return false;
     }
-    const [what, id] = describe(held);
+    const [what, id] = describe(existing);
     this.#options.onBlocked?.(what);
     const message = `${what === 'service' ? 'Service' : 'Check'} registration blocked by ACLs`;
     this.#options.log.warn({ [what]: id }, message);
@@ -81,6 +84,6 @@ export class PublishingRights {
   }
 }
 
-function describe(held: LocalService | LocalCheck): readonly [what: 'service' | 'check', id: string] {
-  return 'value' in held ? ['service', held.value.id] : ['check', held.definition.checkId];
+function describe(existing: LocalService | LocalCheck): readonly [what: 'service' | 'check', id: string] {
+  return 'value' in existing ? ['service', existing.value.id] : ['check', existing.definition.checkId];
 }

@@ -20,8 +20,8 @@ export function limitProblem(
   ];
   const tooLong = entries.find(({ kind, id, ix }) => {
     const key = catalogKey(node, id);
-    const held = hasTooLongName({ key, ix }) ? view.get(kind, key) : null;
-    return held === undefined || (held !== null && ix !== null && held.ix !== ix);
+    const existing = hasTooLongName({ key, ix }) ? view.get(kind, key) : null;
+    return existing === undefined || (existing !== null && ix !== null && existing.ix !== ix);
   });
   if (tooLong !== undefined) return tooLongText(tooLong.id);
   // Each check repeats the name and the tags of its service. Half of the limit is left for the checks' own fields.

@@ -45,8 +45,8 @@ export async function tunnelBySocks(socket: Socket, proxy: URL, { host, port }: 
   });
   // What came with the proxy's reply is emitted in the next turn, where HTTP/2 would miss it. So it is put back, and a listener for
   // `readable` keeps the socket from flowing until then.
-  const [putBack, hold] = [(early: Buffer): void => socket.unshift(early), (): void => undefined];
-  socket.on('readable', hold).on('data', putBack);
+  const [putBack, ignore] = [(early: Buffer): void => socket.unshift(early), (): void => undefined];
+  socket.on('readable', ignore).on('data', putBack);
   await nextTurn();
-  socket.off('data', putBack).off('readable', hold);
+  socket.off('data', putBack).off('readable', ignore);
 }

@@ -185,9 +185,9 @@ function* grouped<T>(
   const entries = yield* view.project({ name: `dns/${name}`, kind, rows: () => view.scanLive(kind), map });
   for (const [key, entry] of entries.values()) {
     yield;
-    const held = groups.get(key);
-    if (held === undefined) groups.set(key, [entry]);
-    else held.push(entry);
+    const existing = groups.get(key);
+    if (existing === undefined) groups.set(key, [entry]);
+    else existing.push(entry);
   }
   return groups;
 }

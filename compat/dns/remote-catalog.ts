@@ -41,8 +41,8 @@ export class RemoteCatalogs {
   /** Resolves with undefined if there is no valid answer. */
   fetch(datacenter: string, path: string, ask: AskRemote): Promise<readonly JsonObject[] | undefined> {
     const key = `${datacenter} ${path}`;
-    const held = this.#kept.get(key);
-    if (held !== undefined && this.#monoMs() - held.atMs <= keptMsMax) return held.entries;
+    const existing = this.#kept.get(key);
+    if (existing !== undefined && this.#monoMs() - existing.atMs <= keptMsMax) return existing.entries;
     if (this.#kept.size >= keptMax) this.#kept.clear();
     const entries = ask(path).then(
       (answer) => (answer?.status === 200 ? objectsOf(answer.body) : undefined),

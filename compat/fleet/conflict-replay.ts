@@ -67,9 +67,9 @@ async function forEachConflict(
     ids === undefined ? view.setAside('conflicts', 0, conflictsMax).filter(byDefault) : named(view, ids);
   for (const conflict of wanted) {
     const key = `${conflict.kind} ${conflict.key}`;
-    const held = byKey.get(key);
-    if (held === undefined) byKey.set(key, [conflict]);
-    else held.push(conflict);
+    const existing = byKey.get(key);
+    if (existing === undefined) byKey.set(key, [conflict]);
+    else existing.push(conflict);
   }
   // Conflicts may have arrived newest first. Sorted, so that the last write of a key is also written last.
   const waiting = [...byKey.values()].map((conflicts) =>

@@ -14,9 +14,9 @@ export function knownDatacenters(
   const roundTrips = new Map<string, number[]>((view ? followsOf(view) : []).map(({ home }) => [home, []]));
   for (const { facts, state, rttMs } of fleet.members('wan')) {
     if (facts.datacenter === own || state === 'left') continue;
-    const held = roundTrips.get(facts.datacenter) ?? [];
-    roundTrips.set(facts.datacenter, held);
-    if (rttMs !== undefined) held.push(rttMs);
+    const existing = roundTrips.get(facts.datacenter) ?? [];
+    roundTrips.set(facts.datacenter, existing);
+    if (rttMs !== undefined) existing.push(rttMs);
   }
   const others = [...roundTrips].map(([name, rtts]) => ({ name, rttMs: median(rtts) }));
   others.sort((a, b) => (a.rttMs === b.rttMs ? 0 : a.rttMs - b.rttMs) || (a.name < b.name ? -1 : 1));

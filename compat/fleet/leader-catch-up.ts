@@ -94,7 +94,7 @@ export class LeaderCatchUp {
   /** Resolves to undefined once this gateway has caught up. */
   async #insist(name: string, { ownerId, zone, scope }: Question): Promise<Unconfirmed | undefined> {
     const machine = this.#machine;
-    const dueMs = this.#monoMs() + machine.holdMs;
+    const dueMs = this.#monoMs() + machine.ownerWaitMs;
     while (!(await this.#ask(name, scope))) {
       if (this.#monoMs() >= dueMs) {
         const silent = scope.kind === 'leader' ? noLeaderText : 'it does not respond';

@@ -62,7 +62,7 @@ export class UnfinishedWrites {
   stalled(scopes: readonly ReadScope[]): Unconfirmed | undefined {
     this.#readMarks();
     for (const [id, open] of this.#open) {
-      if (this.#clock.monoMs() - open.head.sinceMs < this.#machine.holdMs) continue;
+      if (this.#clock.monoMs() - open.head.sinceMs < this.#machine.ownerWaitMs) continue;
       const zone = this.#awaitedZone(id, open, scopes);
       if (zone !== undefined)
         return { kind: 'unconfirmed', zone, owner: this.#machine.ownerName(id) ?? id, reason: noLeaderText };

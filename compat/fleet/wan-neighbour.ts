@@ -88,9 +88,9 @@ export class WanNeighbour {
   /** Returns a function that stops it. */
   start(): () => void {
     const stopHearing = this.#fleet.onMembersChanged(() => {
-      const [held, all] = [this.#neighbour, this.#candidates()];
+      const [existing, all] = [this.#neighbour, this.#candidates()];
       const isKept = all.some(
-        ({ facts, incarnation }) => facts.id === held?.facts.id && incarnation === held.incarnation,
+        ({ facts, incarnation }) => facts.id === existing?.facts.id && incarnation === existing.incarnation,
       );
       if (!isKept) this.#changed.wake();
     });

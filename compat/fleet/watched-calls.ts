@@ -125,8 +125,8 @@ export class WatchedCalls {
 
   #watch(member: MemberView): Watched {
     const usedMs = this.#fleet.clock.monoMs();
-    const held = this.#watched.get(member.facts.id);
-    if (held !== undefined) return Object.assign(held, { member, usedMs });
+    const existing = this.#watched.get(member.facts.id);
+    if (existing !== undefined) return Object.assign(existing, { member, usedMs });
     const watched = {
       member,
       usedMs,

@@ -104,9 +104,9 @@ export class GatewayClient implements GatewayCalls {
       connectionKind === 'short' && signOfLife(request.method, request.path) !== undefined
         ? 'signs'
         : connectionKind;
-    const held = connections[use];
+    const existing = connections[use];
     return (
-      held?.isUsable === true ? held : (connections[use] = this.#connect(gateway, connectionKind))
+      existing?.isUsable === true ? existing : (connections[use] = this.#connect(gateway, connectionKind))
     ).send(request);
   }
 

@@ -4,7 +4,7 @@ import type { ProxiedReply, ProxiedRequest } from '../http/interceptor.ts';
 import { acceptsGzip, gzipped } from '../http/response/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
-import { agentsPath, holdMs, ownReadHeader, type Readiness } from '../light/protocol.ts';
+import { agentsPath, gatewayWaitMs, ownReadHeader, type Readiness } from '../light/protocol.ts';
 import { afterWriteHeader, failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
@@ -43,7 +43,7 @@ export const noServers = 'No known Consul servers';
 /** For the agent's own requests, and for asking again after a rate limit: Consul's `rpc_hold_timeout`. */
 const ownMsMax = 7000;
 const rateLimitBackoff = { firstMs: 200, ceilingMs: 2000 };
-const holdLookMs = 100;
+const gatewayPollMs = 100;
 /** After this time a `?cached` read gets the last response. */
 const cachedMs = 1000;
 /** A gateway that the agent has left gets this long to show that its writes are worth waiting for. */
@@ -69,8 +69,8 @@ class Journey {
   isIdempotent = false;
   /** `#lookForSlowRequests` has seen it before. */
   isOld = false;
-  /** When it waits for a gateway: see `holdMs`. */
-  held: 'never' | 'while-silent' | 'always' = 'never';
+  /** When it waits for a gateway: see `gatewayWaitMs`. */
+  waits: 'never' | 'while-silent' | 'always' = 'never';
   /** Its client was served from the cache, which still needs the response. */
   isForCache = false;
   hasSucceeded = false;
@@ -163,7 +163,7 @@ export class GatewayProxy {
     }
     const sign = signOfLife(method, path);
     const isPatient = blocksMs !== undefined || sign === 'renewal' || sign === 'monitor';
-    if (cached?.isKept !== true) journey.held = isPatient ? 'always' : 'while-silent';
+    if (cached?.isKept !== true) journey.waits = isPatient ? 'always' : 'while-silent';
     try {
       let { body } = given;
       if (body !== undefined && !(body instanceof Uint8Array)) {
@@ -255,10 +255,12 @@ export class GatewayProxy {
   }
 
   /** Whether a request goes on waiting for a gateway. */
-  #holds({ held, isCancelled }: Journey): boolean {
+  #waitsForGateway({ waits, isCancelled }: Journey): boolean {
     const { isAttached, isStopping, servedMs, hasSilentGateway } = this.#options.link;
-    const isHeld = held === 'always' || (held === 'while-silent' && hasSilentGateway);
-    return isHeld && !isCancelled && !isAttached && !isStopping && performance.now() - servedMs < holdMs;
+    const mayWait = waits === 'always' || (waits === 'while-silent' && hasSilentGateway);
+    return (
+      mayWait && !isCancelled && !isAttached && !isStopping && performance.now() - servedMs < gatewayWaitMs
+    );
   }
 
   /** Returns the text of the error if there is no response. A write is sent again only if no gateway can have seen it. */
@@ -268,8 +270,8 @@ export class GatewayProxy {
     journey.isIdempotent = isIdempotent(request);
     for (let failures = 0; ;) {
       const gateway = link.isAttached ? link.gateway : await link.chosen();
-      if (gateway === undefined && this.#holds(journey)) {
-        await delay(holdLookMs);
+      if (gateway === undefined && this.#waitsForGateway(journey)) {
+        await delay(gatewayPollMs);
         continue;
       }
       if (gateway === undefined || journey.isCancelled) return noServers;
@@ -296,7 +298,7 @@ export class GatewayProxy {
       else if (sent.kind === 'response') return sent.reply;
       if (sent.kind === 'response' || journey.isCancelled) return noServers;
       // A blocking query may follow any number of moves.
-      if (link.gateway === gateway && this.#holds(journey)) await delay(slowMs);
+      if (link.gateway === gateway && this.#waitsForGateway(journey)) await delay(slowMs);
       else if (link.gateway === gateway) failures += 1;
       // The heartbeat finds out whether the gateway is gone, and then has another one chosen.
       if (link.gateway === gateway && link.isAttached) await link.beat();

@@ -49,7 +49,7 @@ export interface Interceptor {
   readonly forwardsCatalog?: boolean;
   /** Where responses to clients are counted; undefined while no report needs them. */
   responses(): ResponseSink | undefined;
-  /** Holds a request that cannot be routed yet, for a limited time. Undefined: it need not wait. */
+  /** Delays a request that cannot be routed yet, for a limited time. Undefined: it need not wait. */
   untilRoutable?(route: Route): Promise<void> | undefined;
   /** Undefined: the route answers. */
   intercept(

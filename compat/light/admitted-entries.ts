@@ -45,12 +45,12 @@ export async function admittedEntries(
     { value, token }: WithToken<T>,
     entry: Omit<Blocked, 'why'>,
     written: readonly Written[],
-    held: Row | undefined,
+    existing: Row | undefined,
     decode: (row: Row) => T,
   ): Promise<readonly T[]> => {
-    if (held?.value && bytesEqual(held.value, encodeValue(value))) return [value];
+    if (existing?.value && bytesEqual(existing.value, encodeValue(value))) return [value];
     const name = 'service' in value ? value.service : '';
-    if (held === undefined && Math.max(catalogKey(node, entry.id).length, name.length) > nameCharsMax) {
+    if (existing === undefined && Math.max(catalogKey(node, entry.id).length, name.length) > nameCharsMax) {
       blocked.push({ ...entry, why: `its name has more than ${nameCharsMax} characters` });
       return [];
     }
@@ -59,14 +59,14 @@ export async function admittedEntries(
     if (why === undefined) return [value];
     blocked.push({ ...entry, why });
     isPending ||= resolution.kind === 'unavailable';
-    return held === undefined ? [] : [decode(held)];
+    return existing === undefined ? [] : [decode(existing)];
   };
   const services = await Promise.all(
     state.services.map(async (each) => {
       if (known.has(each.value)) return [each.value];
       const { id } = each.value;
-      const held = getService(view, node, id);
-      return admit(each, { what: 'service', id }, servicesOf(each.value), held, serviceValue);
+      const existing = getService(view, node, id);
+      return admit(each, { what: 'service', id }, servicesOf(each.value), existing, serviceValue);
     }),
   );
   const names = new Map(services.flat().map(({ id, service }) => [id.toLowerCase(), service]));

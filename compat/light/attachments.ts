@@ -94,7 +94,7 @@ const generationMax = 2 ** 30;
 const roundTripMs = 600;
 const lookMs = 200;
 
-/** So many attachments are written at once: enough to share commits, and too few to hold up the writes of clients. */
+/** So many attachments are written at once: enough to share commits, and too few to delay the writes of clients. */
 const attachingMax = 128;
 const turnMsMax = answerMsMax / 2;
 

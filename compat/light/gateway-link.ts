@@ -5,7 +5,7 @@ import type { RunnerPorts } from '../checks/runner-ports.ts';
 import {
   answerMsMax,
   heartbeatMs,
-  holdMs,
+  gatewayWaitMs,
   type Answer,
   type AttachRequest,
   type Blocked,
@@ -284,9 +284,9 @@ export class GatewayLink {
       [failed, this.#problem] = [gateway, problem];
       this.#sent.push(...this.#waiting.splice(0));
       this.#tell({ kind: 'failed', problem });
-      // An attempt that has waited for silent gateways was a pause in itself, and held requests need the first one that is back.
-      const isHolding = gateway === undefined && ports.monoMs() - this.#servedMs < holdMs;
-      const spentMs = isHolding ? ports.monoMs() - beganMs : 0;
+      // An attempt that has waited for silent gateways was a pause in itself, and the waiting requests need the first one that is back.
+      const areRequestsWaiting = gateway === undefined && ports.monoMs() - this.#servedMs < gatewayWaitMs;
+      const spentMs = areRequestsWaiting ? ports.monoMs() - beganMs : 0;
       await this.#sleep(Math.max(0, backoffMs(failures++, retries, ports.random()) - spentMs));
     }
   }

@@ -13,14 +13,19 @@ export function hostState(
 ): HostState {
   const ownToken = ({ token, source }: LocalService | LocalCheck): string =>
     token || (source === 'config' ? tokenNamed('config_file_service_registration') : '');
-  const tokens = new Map(services.map((held) => [held.value.id.toLowerCase(), ownToken(held)]));
+  const tokens = new Map(
+    services.map((registered) => [registered.value.id.toLowerCase(), ownToken(registered)]),
+  );
   tokens.set('', tokenNamed('agent'));
   return {
     node,
-    services: services.map((held) => ({ value: held.value, token: ownToken(held) || tokenNamed('default') })),
-    checks: checks.map(({ held, value }) => ({
+    services: services.map((registered) => ({
+      value: registered.value,
+      token: ownToken(registered) || tokenNamed('default'),
+    })),
+    checks: checks.map(({ registered, value }) => ({
       value,
-      token: ownToken(held) || tokens.get(value.serviceId.toLowerCase()) || tokenNamed('default'),
+      token: ownToken(registered) || tokens.get(value.serviceId.toLowerCase()) || tokenNamed('default'),
     })),
   };
 }

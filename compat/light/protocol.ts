@@ -30,11 +30,11 @@ export const answerMsMax = 3000;
 /** After this time without a heartbeat a node is critical. */
 export const silenceMsMax = 10_000;
 /**
- * Clients give up a lock at an error of its monitor or renewal. So these wait for a gateway until so long after the last one was
- * heard. It must not be longer: Vault needs another 10 s to step down, and the successor of a lost host may begin after 25 s.
- * Other requests wait too, unless all gateways refuse connections.
+ * Clients give up a lock at an error of its monitor or renewal. So these requests wait for a gateway, until this many milliseconds
+ * after the last response of any gateway. It must not be longer: Vault needs another 10 s to step down, and the successor of a lost
+ * host may begin after 25 s. Other requests wait too, unless all gateways refuse connections.
  */
-export const holdMs = 15_000;
+export const gatewayWaitMs = 15_000;
 
 export const protocolBytesMax = 4 * 1024 * 1024;
 export const jsonBytes = (value: object): number => Buffer.byteLength(JSON.stringify(value));

@@ -13,9 +13,9 @@ export function withKeptOutputs<T extends HostState>(view: RowView, state: T): T
   const checks = state.checks.map((check) => {
     const { value, token, isOutputDeferred } = check;
     const row = isOutputDeferred && getCheck(view, value.node, value.checkId);
-    const held = row && checkValue(row);
-    return held?.status === value.status && held.serviceId === value.serviceId
-      ? { value: { ...value, output: held.output }, token }
+    const existing = row && checkValue(row);
+    return existing?.status === value.status && existing.serviceId === value.serviceId
+      ? { value: { ...value, output: existing.output }, token }
       : check;
   });
   return { ...state, checks };

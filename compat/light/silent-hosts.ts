@@ -88,12 +88,12 @@ export class SilentHosts {
     }
     this.#silent = hasFullCore && silent >= massFailureHostsMin && silent > this.#share * heard ? silent : 0;
     if (this.#silent > 0) this.#massFailureSeenMs = this.#runningMs;
-    const isHolding = this.#runningMs - this.#massFailureSeenMs < silenceMsMax;
+    const isAfterMassFailure = this.#runningMs - this.#massFailureSeenMs < silenceMsMax;
     const areArriving = this.#runningMs - this.#arrivedMs < silenceMsMax;
     const failed: string[] = [];
     for (const [node, { heardMs, wasHeard }] of this.#hosts) {
       // A heartbeat is dated to the tick before it, so that one more must pass.
-      const limitMs = (wasHeard ? isHolding : areArriving)
+      const limitMs = (wasHeard ? isAfterMassFailure : areArriving)
         ? massFailureMsMax - tickMs
         : silenceMsMax + tickMs;
       if (this.#runningMs - heardMs >= limitMs) failed.push(node);

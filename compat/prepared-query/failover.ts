@@ -33,7 +33,7 @@ export const patienceMs = 500;
 
 /**
  * Asks one datacenter after the other until one has instances. `ask` resolves with undefined, or rejects, where there are
- * none. A silent datacenter does not hold up the answer: the next one is asked beside it, and the first answer counts.
+ * none. A silent datacenter does not delay the answer: the next one is asked beside it, and the first answer counts.
  */
 export function askInOrder<T>(
   datacenters: readonly string[],

@@ -98,8 +98,8 @@ function hasMeta(meta: NodeValue['meta'], wanted: ServiceQuery['nodeMeta']): boo
 /** Tags are compared without case. `!tag` is one that an instance must not have. */
 function hasTags(tags: readonly string[], wanted: readonly string[]): boolean {
   if (wanted.length === 0) return true;
-  const held = new Set(tags.map((tag) => tag.toLowerCase()));
+  const present = new Set(tags.map((tag) => tag.toLowerCase()));
   return wanted
     .map((tag) => tag.toLowerCase())
-    .every((tag) => (tag.startsWith('!') ? !held.has(tag.slice(1)) : held.has(tag)));
+    .every((tag) => (tag.startsWith('!') ? !present.has(tag.slice(1)) : present.has(tag)));
 }

@@ -59,8 +59,8 @@ export function lookUp(view: ReadView, idOrName: string): Lookup {
 
 function currentNames(view: ReadView): Names {
   const index = view.tableIndex(Kind.preparedQuery);
-  const held = namesOf.get(view);
-  if (held?.index === index) return held;
+  const existing = namesOf.get(view);
+  if (existing?.index === index) return existing;
   const exact = new Map<string, Named>();
   const prefixes: (readonly [string, Named])[] = [];
   for (const row of allPreparedQueries(view)) {

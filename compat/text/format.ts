@@ -1,6 +1,6 @@
 import { escapeControls } from '../../src/kernel/escape-controls.ts';
 
-/** `41,203`. The first call of `toLocaleString` would hold the event loop for 10 ms. */
+/** `41,203`. The first call of `toLocaleString` would stall the event loop for 10 ms. */
 export function count(value: number): string {
   return String(Math.round(value)).replace(/\B(?=(\d{3})+$)/g, ',');
 }

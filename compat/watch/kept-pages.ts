@@ -14,7 +14,7 @@ interface List {
 /** More changed keys than this are not looked at while a list is read: nothing more of it is kept. Guess. */
 const changedMax = 1000;
 
-/** A commit that changes more drops all pages: to find those of each key would hold up everybody. */
+/** A commit that changes more drops all pages: to find those of each key would delay everybody. */
 const touchedMax = 5000;
 
 /**
@@ -63,7 +63,7 @@ export class KeptPages implements PageCache {
         for (const reading of list.readings) reading.changed(key);
         const at = lastNotAfter(list.pages, key);
         const page = list.pages[at];
-        if (page === undefined || !holds(page, key)) continue;
+        if (page === undefined || !covers(page, key)) continue;
         list.pages.splice(at, 1);
         this.#bytes -= page.text.length;
         this.#forgetEmpty(list);
@@ -82,8 +82,8 @@ export class KeptPages implements PageCache {
     const [before, after] = [list.pages[at], list.pages[at + 1]];
     if (before === page) return true;
     // Another reading was faster.
-    if (before !== undefined && holds(before, page.from)) return false;
-    if (after !== undefined && holds(page, after.from)) return false;
+    if (before !== undefined && covers(before, page.from)) return false;
+    if (after !== undefined && covers(page, after.from)) return false;
     for (const other of this.#lists.values()) {
       if (other === list || this.#bytes + page.text.length <= this.#bytesMax) break;
       this.#drop(other);
@@ -132,7 +132,7 @@ class Reading implements ListReading {
   keep(page: Page): boolean {
     return (
       this.#changed.length < changedMax &&
-      !this.#changed.some((key) => holds(page, key)) &&
+      !this.#changed.some((key) => covers(page, key)) &&
       this.#port.add(page)
     );
   }
@@ -146,7 +146,7 @@ class Reading implements ListReading {
   }
 }
 
-function holds({ from, to }: Gap, key: string): boolean {
+function covers({ from, to }: Gap, key: string): boolean {
   return compareUtf8(from, key) <= 0 && (to === undefined || compareUtf8(key, to) < 0);
 }
 

@@ -29,7 +29,7 @@ export interface MemoOptions<T> {
   readonly sizeOf: (value: T) => number;
   readonly sizeMax: number;
   /** For values with a reference count. `evaluate` returns one reference, and a value is valid only while it is delivered. */
-  readonly counted?: (value: T) => { hold(): void; release(): void } | undefined;
+  readonly counted?: (value: T) => { retain(): void; release(): void } | undefined;
   /** Gets what a `deliver` threw. Other requests are still served. */
   readonly onDefect: (error: unknown) => void;
 }
@@ -263,7 +263,7 @@ export class Memo<T> {
     const { sizeOf, sizeMax, counted } = this.#options;
     const size = sizeOf(value) + (entry.query.size ?? 0);
     if (size > sizeMax) return;
-    counted?.(value)?.hold();
+    counted?.(value)?.retain();
     entry.kept = { value, size };
     this.#size += size;
     this.#recent.add(entry);

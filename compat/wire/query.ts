@@ -25,9 +25,9 @@ export class Query {
       const name = unescape(cut < 0 ? pair : pair.slice(0, cut));
       const value = cut < 0 ? '' : unescape(pair.slice(cut + 1));
       if (name === undefined || value === undefined) return undefined;
-      const held = values.get(name);
-      if (held === undefined) values.set(name, [value]);
-      else held.push(value);
+      const existing = values.get(name);
+      if (existing === undefined) values.set(name, [value]);
+      else existing.push(value);
     }
     // In Consul `datacenter` is another name of `dc`, and wins over it.
     const datacenter = values.get('datacenter')?.[0];

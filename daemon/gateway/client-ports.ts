@@ -20,7 +20,7 @@ export class ClientPorts {
   readonly #services: Services;
 
   constructor(core: Core, services: Services, context: RouteContext) {
-    const { current, replica, fleet, holds, log, fail } = core;
+    const { current, replica, fleet, stalls, log, fail } = core;
     const { agent, acl, migration, sharing, live, responses } = services;
     this.#core = core;
     this.#services = services;
@@ -30,7 +30,7 @@ export class ClientPorts {
       sharing,
       smallIndexPrefixes: () => current.config.smallIndexPrefixes,
       requestLimits: () => current.config.limits.requests,
-      holds,
+      stalls,
       onDamage: fail,
       context,
       live,

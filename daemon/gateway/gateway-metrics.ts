@@ -18,14 +18,14 @@ export interface GatewayParts {
   /** How many sessions expire at this gateway. */
   readonly sessionCount: () => number;
   readonly http: HttpServer;
-  readonly holds: LoopStalls;
+  readonly stalls: LoopStalls;
   /** Where the database is; unset while state is in memory. */
   readonly dataDir: string | undefined;
 }
 
 /** Shows what the parts count themselves (docs/metrics.md), and ends the metrics' intervals until it is called off. */
 export function startMetrics(metrics: Metrics, parts: GatewayParts): () => void {
-  const { replica, loop, live, keyChanges, sessionCount, http, holds, dataDir } = parts;
+  const { replica, loop, live, keyChanges, sessionCount, http, stalls, dataDir } = parts;
   metrics.gauge('session_ttl.active', sessionCount);
   metrics.gauge('grapevine.index', () => replica.highestIndex);
   metrics.gauge('grapevine.head_seq', () => replica.headSeq);
@@ -41,14 +41,14 @@ export function startMetrics(metrics: Metrics, parts: GatewayParts): () => void 
   metrics.gauge('grapevine.key_streams', () => keyChanges.followers);
   metrics.gauge('grapevine.kept_results', () => live.stats.entries);
   metrics.gauge('grapevine.kept_results_bytes', () => live.stats.memoBytes);
-  metrics.gauge('grapevine.longest_hold_ms', () => holds.longest.ms);
+  metrics.gauge('grapevine.longest_hold_ms', () => stalls.longest.ms);
   metrics.gauge('grapevine.connections', () => http.connections);
   if (dataDir !== undefined) {
     const file = join(dataDir, databaseFile);
     metrics.gauge('grapevine.store_bytes', () => fileBytes(file) + fileBytes(`${file}-wal`));
   }
   const stopPushing = metrics.isPushed ? startPushing(metrics) : undefined;
-  const stopBeats = startBeats(holds);
+  const stopBeats = startBeats(stalls);
   const timer = setInterval(() => metrics.tick(), intervalMs);
   timer.unref();
   return () => {

@@ -29,7 +29,7 @@ export interface Core extends State {
   readonly tokens: AgentTokens;
   readonly log: Log;
   readonly gateway: ReturnType<typeof gatewayFacts>;
-  readonly holds: LoopStalls;
+  readonly stalls: LoopStalls;
   readonly fleet: Fleet;
   /** Stops the process after an error of the database or the state machine. */
   readonly fail: (error: unknown) => void;
@@ -60,7 +60,7 @@ export async function openCore(options: GatewayOptions): Promise<Core> {
     stop(fatalDatabaseError(error) ?? `the state machine failed: ${String(error)}`);
   };
   const defect = (error: unknown): void => logDefect(log, 'after a commit', error);
-  const holds = new LoopStalls({
+  const stalls = new LoopStalls({
     monoMs,
     longMs: longStallMs,
     onLong: ({ what, ms }) =>
@@ -72,7 +72,7 @@ export async function openCore(options: GatewayOptions): Promise<Core> {
     store,
     replica,
     log,
-    holds,
+    stalls,
     onFatal: fail,
     onRefused: options.onFatal,
     onDefect: defect,
@@ -82,7 +82,7 @@ export async function openCore(options: GatewayOptions): Promise<Core> {
   });
   if (config.bootstrap || config.devMode) found(fleet, store);
   for (const each of [scheduler, replicationScheduler, wakeScheduler])
-    each.observe = (task, slice) => holds.during(() => task, slice);
+    each.observe = (task, slice) => stalls.during(() => task, slice);
   return {
     ...state,
     options,
@@ -91,7 +91,7 @@ export async function openCore(options: GatewayOptions): Promise<Core> {
     tokens,
     log,
     gateway,
-    holds,
+    stalls,
     fleet,
     fail,
     defect,

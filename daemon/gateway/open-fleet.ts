@@ -41,7 +41,7 @@ export interface FleetParts {
   /** The others do not have this gateway: another one has its name or id. The process must stop. */
   readonly onRefused: (reason: string) => void;
   readonly onDefect: (error: unknown) => void;
-  readonly holds: LoopStalls;
+  readonly stalls: LoopStalls;
 }
 
 /** What other gateways ask of this one's process; to be had once its other parts are there. */
@@ -154,7 +154,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
         }),
     random: Math.random,
     now: instant(),
-    holdMs: config.rpcHoldMs,
+    ownerWaitMs: config.rpcHoldMs,
     groups: config.groups,
     postponesLarge: true,
     ttlMsOf: sessionTtlMs,
@@ -222,7 +222,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     onSentEarly: () => lan?.flush(),
     onFatal: parts.onFatal,
     onDefect: parts.onDefect,
-    holds: parts.holds,
+    stalls: parts.stalls,
     onSlowDisk: (ms) => {
       if (!core.isBusy) log.warn({ ms: Math.round(ms) }, 'the disk is slow: writes waited for it');
     },

@@ -33,7 +33,7 @@ export interface IncidentParts extends Pick<State, 'journal' | 'space' | 'store'
   readonly lightAgents: () => LightAgentsPort;
   readonly resolve: AccessControl['resolve'];
   /** The secrets that this gateway holds, by their keys in the configuration. '': none is set. */
-  readonly heldTokens: () => readonly (readonly [key: string, secret: string])[];
+  readonly configuredTokens: () => readonly (readonly [key: string, secret: string])[];
 }
 
 export interface Incidents {
@@ -106,9 +106,10 @@ export function openIncidents(parts: IncidentParts): Incidents {
   };
 
   const users = async (used: Used): Promise<Users> => {
-    const held = used.of === 'token' ? parts.heldTokens().filter(([, secret]) => secret !== '') : [];
+    const configured =
+      used.of === 'token' ? parts.configuredTokens().filter(([, secret]) => secret !== '') : [];
     const settings = await Promise.all(
-      held.map(async ([key, secret]) => {
+      configured.map(async ([key, secret]) => {
         const found = await parts.resolve(secret);
         return found.kind === 'caller' && found.caller.accessorId === used.name ? key : [];
       }),

@@ -96,7 +96,7 @@ export function openServices(core: Core, links: ServiceLinks) {
     serve: (req, res) => links.http().serveForwarded(req, res),
     lightAgents: () => lightAgents,
     resolve: (secret) => acl.access.resolve(secret),
-    heldTokens: () => [
+    configuredTokens: () => [
       ...agentTokenNames.map((name) => [`acl.tokens.${name}`, tokens.get(name)] as const),
       ['migration.token', current.source?.token ?? ''],
     ],
@@ -180,7 +180,7 @@ export function openServices(core: Core, links: ServiceLinks) {
 }
 
 /** The caches of results and the queries that wait for a change. Each commit wakes those that it concerns. */
-function openBlockingQueries({ current: { config }, store, replica, fleet, holds, defect }: Core) {
+function openBlockingQueries({ current: { config }, store, replica, fleet, stalls, defect }: Core) {
   const bodies = new BodyStore({ directory: listDirectory(config) });
   const live = new LiveQueries({
     view: store,
@@ -204,7 +204,7 @@ function openBlockingQueries({ current: { config }, store, replica, fleet, holds
   });
   fleet.loop.onCommit((touched, isLate) => {
     if (isLate) return;
-    holds.during(
+    stalls.during(
       () => 'waking blocking queries',
       () => {
         keyChanges.touch(touched);

@@ -34,7 +34,7 @@ export function routeContext(core: Core, services: Services): RouteContext {
       locks: fleet.port.locks,
       unfinished: fleet.port.unfinished,
       copyOfConsul: migration.copyOfConsul,
-      hold: { msMax: config.rpcHoldMs, sleep: (ms) => fleet.loop.sleep(ms) },
+      ownWritesWait: { msMax: config.rpcHoldMs, sleep: (ms) => fleet.loop.sleep(ms) },
     }),
     isComplete: () => fleet.port.isComplete,
     untilComplete: () => fleet.port.untilComplete(current.config.rpcHoldMs),

@@ -26,7 +26,7 @@ export async function runAgent(
   nameProcess(programName());
   // An agent's timers do not keep Node running. Before its ports are open, as during a swap, nothing else may either.
   setInterval(() => undefined, 3_600_000);
-  // Whatever still has a timer or a file open then must not hold up the end.
+  // Whatever still has a timer or a file open then must not delay the end.
   process.exit(await run(config, start, starting));
 }
 

@@ -81,7 +81,7 @@ export function makeMigration(parts: MigrationParts, isLate: boolean): RunningMi
   });
   return {
     ...migrator,
-    // Requests to a Consul that does not respond would hold up the stop. What they leave undone is repaired as after a crash.
+    // Requests to a Consul that does not respond would delay the stop. What they leave undone is repaired as after a crash.
     stop: async () => {
       const stopped = migrator.stop().then(() => true);
       if ((await inTime(parts.fleet.port.clock, stopMsMax, stopped)) === true) return;
@@ -169,7 +169,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     leaderships: () => fleet.machine.groups.leaderships().map((each) => leadershipPort(fleet, each)),
     serversOf: (ownerId) => replica.groups.get(ownerId)?.seats.map(({ name }) => name),
     fellowServers: () => fleet.machine.groups.fellowServers().map(({ name }) => name),
-    groupWaits: () => ({ callMs: fleet.machine.groups.waits.callMs, holdMs: port.holdMs }),
+    groupWaits: () => ({ callMs: fleet.machine.groups.waits.callMs, ownerWaitMs: port.ownerWaitMs }),
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: async (origin, seq, waitMs) => {
       await untilSeen(parts, origin as OriginId, seq, waitMs);

@@ -175,8 +175,10 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     coordinates: false,
     isClient: true,
     remoteAliases: remoteAliases(proxy, (node) => {
-      const alias = local.published().checks.find(({ held }) => held.definition.aliasNode === node);
-      return alias?.held.token || tokens.get('default');
+      const alias = local
+        .published()
+        .checks.find(({ registered }) => registered.definition.aliasNode === node);
+      return alias?.registered.token || tokens.get('default');
     }),
     log,
   });
@@ -302,7 +304,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
     tokens,
     events,
     attach: () => {
-      placeholder.hold(log);
+      placeholder.keepAlive(log);
       lastRun.start();
       isAttaching = true;
       link.start();

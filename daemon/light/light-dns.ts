@@ -38,10 +38,10 @@ export async function openLightDns(
     const asking = proxy.get(path, dnsToken, { clientIp });
     if (!usesCache()) return asking;
     const key = `${dnsToken} ${clientIp} ${path}`;
-    const held = last.get(key);
+    const existing = last.get(key);
     const fresh = asking.then((answer) => {
       if (answer === undefined || (answer.status >= 500 && !isBeyondStaleLimit(answer.body)))
-        return held ?? answer;
+        return existing ?? answer;
       const { status, body } = answer;
       last.set(
         flat(key),
@@ -50,7 +50,9 @@ export async function openLightDns(
       );
       return answer;
     });
-    return held === undefined ? fresh : Promise.race([fresh, delay(patienceMs, held, { ref: false })]);
+    return existing === undefined
+      ? fresh
+      : Promise.race([fresh, delay(patienceMs, existing, { ref: false })]);
   };
   const server = await startDnsServer({
     listeners: config.dnsListeners,

@@ -144,7 +144,7 @@ async function swap(given: AgentConfig, options: SwapOptions): Promise<number> {
   }
 
   // An interrupted swap has killed Consul's agent. Without the placeholder, Consul ends the host's sessions within seconds.
-  if (!isConsulRunning && !dryRun) placeholder.holdWhileStarting();
+  if (!isConsulRunning && !dryRun) placeholder.keepAliveWhileStarting();
   const inspection = await inspect(sides, isConsulRunning ? await agent.identify() : undefined, {
     keepsNode: isConsulRunning ? keepNode : placeholder.isKept,
     isDryRun: dryRun,

@@ -14,11 +14,11 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 //
 // Promise: every change of the ACLs that a gateway has acknowledged is in force after the import.
 //
-// Mechanism: the pause is a field of a replicated register, whose owner also decides the import's last part. Gateways hold writes of
+// Mechanism: the pause is a field of a replicated register, whose owner also decides the import's last part. Gateways pause writes of
 // ACLs while they have that field, also after a restart. `migrate finish` reads Consul for the last time once all have confirmed it.
 //
 //     owner:     pause on          last part, only within the pause     or: pause off
-//     gateways:  hold, confirm     serve the held writes themselves         forward the held writes to Consul
+//     gateways:  pause, confirm    serve the paused writes themselves       forward the paused writes to Consul
 //
 // Invariant: no timer lets a gateway forward again, since the import may have succeeded. After 30 s it asks the owner to end the pause.
 
@@ -51,7 +51,7 @@ export class AclPause {
   readonly #secondaries: Secondaries;
   readonly #task: Task;
   /** The pause that this replica has. */
-  #held:
+  #pause:
     | {
         readonly id: string;
         readonly sinceMs: number;
@@ -68,10 +68,10 @@ export class AclPause {
     this.#task = new Task(gateway.clock, { round: () => this.#endOverdue(), retryMs });
     serve(gateway, calls.aclsPaused, async ({ id, waitMs }) => {
       const isPaused = (): boolean =>
-        id === '' || (this.#held?.id === id && this.#forwarding + secondaries.forwardingAbroad === 0);
+        id === '' || (this.#pause?.id === id && this.#forwarding + secondaries.forwardingAbroad === 0);
       if (!(await until(gateway.clock, isPaused, waitMs)))
         throw new Error(
-          this.#held?.id === id
+          this.#pause?.id === id
             ? 'Consul has not responded to its last writes of ACLs'
             : 'it has not received the pause',
         );
@@ -97,7 +97,7 @@ export class AclPause {
 
   /** Resolves to true when the pause is over, and to false if that takes too long. Undefined: writes are not paused. */
   wait(): Promise<boolean> | undefined {
-    const over = this.#held?.over.then(() => true);
+    const over = this.#pause?.over.then(() => true);
     return (
       over && inTime(this.#gateway.clock, aclPauseMsMax + confirmMs, over).then((isOver) => isOver === true)
     );
@@ -109,7 +109,7 @@ export class AclPause {
     return reply.finally(() => (this.#forwarding -= 1));
   }
 
-  /** Responds with the id of a new pause once all gateways hold writes, or with null if they forward none anyway. */
+  /** Responds with the id of a new pause once all gateways pause writes, or with null if they forward none anyway. */
   async order({
     end,
     dryRun,
@@ -161,20 +161,20 @@ export class AclPause {
   #look(): void {
     const { view, clock } = this.#gateway;
     const id = getAcl(view, 'bootstrap', '') === undefined ? migrationSource(view)?.aclPause?.id : undefined;
-    if (id === this.#held?.id) return;
-    this.#held?.end();
+    if (id === this.#pause?.id) return;
+    this.#pause?.end();
     let end = (): void => undefined;
     const over = new Promise<void>((resolve) => (end = resolve));
-    this.#held = id === undefined ? undefined : { id, sinceMs: clock.monoMs(), over, end };
+    this.#pause = id === undefined ? undefined : { id, sinceMs: clock.monoMs(), over, end };
     this.#task.wake();
   }
 
   /** The command that began the pause may have died. */
   async #endOverdue(): Promise<number> {
-    if (this.#held === undefined) return Infinity;
-    const leftMs = this.#held.sinceMs + aclPauseMsMax - this.#gateway.clock.monoMs();
+    if (this.#pause === undefined) return Infinity;
+    const leftMs = this.#pause.sinceMs + aclPauseMsMax - this.#gateway.clock.monoMs();
     if (leftMs > 0) return leftMs;
-    await this.#propose(this.#held.id, false);
+    await this.#propose(this.#pause.id, false);
     return retryMs;
   }
 }

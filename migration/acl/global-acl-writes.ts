@@ -22,11 +22,11 @@ import type { PartContext } from '../ports/parts.ts';
 // Mechanism: the primary's write pause (./acl-pause.ts) counts only when every gateway of the secondaries has stored it.
 //
 //     primary:     pause on         import                                 or: pause off
-//     secondary:   hold, confirm    refuse, until its own import               forward the held writes to Consul
+//     secondary:   pause, confirm   refuse, until its own import               forward the paused writes to Consul
 //
-// A secondary also asks the primary before each write. That ends a hold, and informs a secondary that the operator has skipped.
+// A secondary also asks the primary before each write. That ends a pause, and informs a secondary that the operator has skipped.
 
-/** How long a write waits for the primary's reply, and how often a held write asks again. */
+/** How long a write waits for the primary's reply, and how often a paused write asks again. */
 const [askMsMax, askEveryMs] = [2000, 500];
 
 export class GlobalAclWrites {
@@ -41,7 +41,7 @@ export class GlobalAclWrites {
     const { gateway } = context;
     this.#context = context;
     this.#others = others;
-    serve(gateway, calls.globalAclsHeld, async ({ primary, waitMs }) => {
+    serve(gateway, calls.globalAclsPaused, async ({ primary, waitMs }) => {
       void this.#readPrimary();
       await others.store([primary]);
       if (
@@ -51,11 +51,11 @@ export class GlobalAclWrites {
         throw new Error('Consul has not responded to its last writes of ACLs');
       return {};
     });
-    serve(gateway, calls.holdGlobalAcls, async ({ without, ...request }) => {
+    serve(gateway, calls.pauseGlobalAcls, async ({ without, ...request }) => {
       const members = gateway
         .gateways()
         .filter(({ nodeName }) => !without.includes(`${nodeName}.${gateway.datacenter}`));
-      const answers = await askAll(gateway, members, calls.globalAclsHeld, request);
+      const answers = await askAll(gateway, members, calls.globalAclsPaused, request);
       return failuresOf(answers).map(({ why }) => why);
     });
   }
@@ -71,7 +71,7 @@ export class GlobalAclWrites {
     const { gateway } = this.#context;
     const request = { primary: this.#others.own(), without, waitMs };
     const problems = (await this.#secondaries()).map(async (name) => {
-      const whys = await askAbroad(gateway, name, calls.holdGlobalAcls, request).catch((error: unknown) => [
+      const whys = await askAbroad(gateway, name, calls.pauseGlobalAcls, request).catch((error: unknown) => [
         errorText(error),
       ]);
       return whys.length === 0 ? [] : [`${name} (${whys.join('; ')})`];

@@ -353,7 +353,10 @@ export const calls = {
     isLong: true,
   }),
 
-  /** Replies once the gateway holds the writes of ACLs for this pause, and none is under way. An empty id only asks whether it responds. */
+  /**
+   * Replies once the gateway has paused the writes of ACLs under this id, and none is under way. An empty id only asks whether it
+   * responds.
+   */
   aclsPaused: call({
     topic: 'acls-paused',
     request: z.object({ id: pauseId, waitMs }),
@@ -371,7 +374,7 @@ export const calls = {
   }),
   heardDatacenters: exchange('heard-datacenters', 3000, z.array(datacenterProgressForm).max(1000).readonly()),
   /** Makes the next call at all gateways of a secondary. Replies with the reasons of those that failed. */
-  holdGlobalAcls: call({
+  pauseGlobalAcls: call({
     topic: 'wan-hold-acls',
     request: z.object({
       primary: datacenterProgressForm,
@@ -382,7 +385,7 @@ export const calls = {
     limitMs: (request) => waitAndMargin(request) + marginMs,
   }),
   /** Replies once the gateway has stored the primary's write pause, and forwards no write of global ACLs. */
-  globalAclsHeld: call({
+  globalAclsPaused: call({
     topic: 'global-acls-held',
     request: z.object({ primary: datacenterProgressForm, waitMs }),
     reply: nothing,

@@ -145,22 +145,24 @@ export class OtherDatacenters {
 
 /** A gateway that is behind its own datacenter must not undo what another one has said. */
 function merged(
-  held: DatacenterProgress,
+  existing: DatacenterProgress,
   told: DatacenterProgress,
   joined: readonly string[],
 ): DatacenterProgress {
   // The import does not change the stamp.
   const hasNewerAcls =
-    told.acls.state === 'imported' ? told.acls.stamp >= held.acls.stamp : told.acls.stamp > held.acls.stamp;
+    told.acls.state === 'imported'
+      ? told.acls.stamp >= existing.acls.stamp
+      : told.acls.stamp > existing.acls.stamp;
   return {
-    name: held.name,
-    cutover: told.cutover.stamp >= held.cutover.stamp ? told.cutover : held.cutover,
-    acls: hasNewerAcls ? told.acls : held.acls,
-    isGone: (held.isGone || told.isGone) && !joined.includes(held.name),
+    name: existing.name,
+    cutover: told.cutover.stamp >= existing.cutover.stamp ? told.cutover : existing.cutover,
+    acls: hasNewerAcls ? told.acls : existing.acls,
+    isGone: (existing.isGone || told.isGone) && !joined.includes(existing.name),
     // The last session leaves Consul without a new stamp.
-    isDone: [held, told].some(
+    isDone: [existing, told].some(
       ({ isDone, cutover }) =>
-        isDone === true && cutover.stamp >= Math.max(held.cutover.stamp, told.cutover.stamp),
+        isDone === true && cutover.stamp >= Math.max(existing.cutover.stamp, told.cutover.stamp),
     ),
   };
 }

@@ -62,7 +62,7 @@ const entriesPerPart = 100;
 const attemptsMax = 5;
 /** From a gateway's refusal of the last part. */
 const pauseOverText = 'has ended before their import';
-/** Between two pauses, the writes that were held get this time. */
+/** Between two pauses, the writes that have waited get this time. */
 const restMs = 2000;
 
 export async function switchAcls(how: Switch, first: Reading): Promise<Switched> {

@@ -82,8 +82,8 @@ export async function readHostFacts(
   const phase = phases.catalog?.phase ?? null;
   if (agent === undefined || shown === undefined || !sessions.ok) return { node, phase, consul: null };
   const ownSessions = sessionsOfNode(gateway.view, node).map((row) => sessionValue(row).name);
-  const held = agent.node?.raw ?? {};
-  const own = { node, id: stringOf(held, 'ID'), address: stringOf(held, 'Address') };
+  const existing = agent.node?.raw ?? {};
+  const own = { node, id: stringOf(existing, 'ID'), address: stringOf(existing, 'Address') };
   const problems = [
     ...(missingToKeep ?? unconfirmed).map((rule) => `the migration token lacks ${rule}`),
     attachProblem(gateway.view, own),

@@ -148,7 +148,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     what: MigrationOrder | MigrationQuestion,
     asked: Asked,
     here: () => Promise<MigrationAnswer>,
-    dueMs = gateway.clock.monoMs() + gateway.groupWaits().holdMs,
+    dueMs = gateway.clock.monoMs() + gateway.groupWaits().ownerWaitMs,
   ): Promise<Outcome> => {
     const id = gateway.ownerOf(prefix);
     const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;

@@ -43,7 +43,7 @@ export interface GatewayPort {
   /** The node names of the other live servers of this server's groups, with their spares. */
   readonly fellowServers: () => readonly string[];
   /** How long a call to a fellow server may take, and `rpc_hold_timeout`. */
-  readonly groupWaits: () => { readonly callMs: number; readonly holdMs: number };
+  readonly groupWaits: () => { readonly callMs: number; readonly ownerWaitMs: number };
   /** The origin of this gateway's log, and the seq of its newest entry. */
   ownHead(): { readonly origin: string; readonly seq: number };
   /** Resolves once this replica has a log up to `seq`; rejects after `waitMs`. */

@@ -237,9 +237,9 @@ class LiveConsulReplication implements ConsulReplication {
 
   /** The age of the oldest part, or of deletions that are held back. The scan is shown apart, because it only checks the others. */
   #lagMs({ parts, breaker }: RuleReplication): number {
-    const heldMs =
-      breaker?.isTripped === true ? this.#context.gateway.clock.monoMs() - breaker.heldSinceMs : 0;
-    return Math.max(heldMs, parts.ageMs('health', 'list', 'data'));
+    const withheldMs =
+      breaker?.isTripped === true ? this.#context.gateway.clock.monoMs() - breaker.withheldSinceMs : 0;
+    return Math.max(withheldMs, parts.ageMs('health', 'list', 'data'));
   }
 
   get #servedLagMs(): number {

@@ -31,10 +31,10 @@ const emptiedMin = 8;
  */
 export class DeleteBreaker {
   /** Since when deletions are held back, in monotonic milliseconds. */
-  heldSinceMs = 0;
+  withheldSinceMs = 0;
   readonly #deps: ReplicationDeps;
   readonly #options: BreakerOptions;
-  readonly #held = new Set<string>();
+  readonly #withheld = new Set<string>();
   readonly #denied = new Set<string>();
   readonly #allowed = new Set<string>();
   /** How many of the held keys Consul has again. */
@@ -53,13 +53,13 @@ export class DeleteBreaker {
 
   /** Whether an entry is known to be gone at Consul, and stays until an operator allows its deletion. */
   keeps(name: string): boolean {
-    return this.#held.has(name) || this.#denied.has(name);
+    return this.#withheld.has(name) || this.#denied.has(name);
   }
 
   /** To be called when Consul has an entry. */
   saw(name: string): void {
     this.#passed.delete(name);
-    if (this.#held.has(name)) {
+    if (this.#withheld.has(name)) {
       this.#returned += 1;
       for (const [at, folder] of foldersOf(name).toReversed().entries())
         this.#returnedIn.set(folder, (this.#returnedIn.get(folder) ?? 0) + (at === 0 ? 1 : 0));
@@ -69,27 +69,27 @@ export class DeleteBreaker {
 
   /** Lets the held deletions through if so many keys have returned that the rest are no mass deletion. Returns their names. */
   release(): readonly string[] {
-    const { size } = this.#held;
+    const { size } = this.#withheld;
     if (size === 0 || this.#returned === 0 || tripsBreaker(size, size + this.#returned)) return [];
     if (tripsBreaker(this.#recentLoss().all + size, this.#options.total())) return [];
     // The return of one tree says nothing about another, so each folder is judged by its own keys.
-    const byFolder = Map.groupBy(this.#held, (name) => {
+    const byFolder = Map.groupBy(this.#withheld, (name) => {
       const folders = foldersOf(name);
       return folders.find((folder) => !this.#returnedIn.has(folder)) ?? folders.at(-1) ?? '';
     });
-    const names = [...byFolder].flatMap(([folder, held]) =>
-      tripsBreaker(held.length, held.length + (this.#returnedIn.get(folder) ?? 0)) ? [] : held,
+    const names = [...byFolder].flatMap(([folder, withheld]) =>
+      tripsBreaker(withheld.length, withheld.length + (this.#returnedIn.get(folder) ?? 0)) ? [] : withheld,
     );
     for (const name of names) {
-      this.#held.delete(name);
+      this.#withheld.delete(name);
       this.#allowed.add(name);
     }
     return names;
   }
 
   #forget(name: string): void {
-    if (this.#held.size + this.#denied.size + this.#allowed.size === 0) return;
-    for (const names of [this.#held, this.#denied, this.#allowed]) names.delete(name);
+    if (this.#withheld.size + this.#denied.size + this.#allowed.size === 0) return;
+    for (const names of [this.#withheld, this.#denied, this.#allowed]) names.delete(name);
   }
 
   /** Holds the deletions back if they are too many. Afterwards `keeps` tells which must not be made. */
@@ -103,9 +103,9 @@ export class DeleteBreaker {
 
     const trips = (): boolean =>
       tripsBreaker(asked.length, live) ||
-      (emptied > 0 && sum.emptied + emptied + this.#held.size > breakerFloor) ||
+      (emptied > 0 && sum.emptied + emptied + this.#withheld.size > breakerFloor) ||
       tripsBreaker(sum.all + net, this.#options.total());
-    if (asked.length > 0 && trips()) this.#hold(asked);
+    if (asked.length > 0 && trips()) this.#withhold(asked);
     else if (net !== 0) this.#addLoss(net, emptied);
     for (const name of deletes) {
       if (this.keeps(name) || this.#passed.has(name)) continue;
@@ -116,7 +116,9 @@ export class DeleteBreaker {
 
   /** An operator allows or forbids the deletions below a prefix. Forbidden ones may be allowed later. Returns their names. */
   answer(prefix: string, allow: boolean): readonly string[] {
-    const names = [...this.#held, ...(allow ? this.#denied : [])].filter((name) => name.startsWith(prefix));
+    const names = [...this.#withheld, ...(allow ? this.#denied : [])].filter((name) =>
+      name.startsWith(prefix),
+    );
     for (const name of names) {
       this.#forget(name);
       (allow ? this.#allowed : this.#denied).add(name);
@@ -126,20 +128,20 @@ export class DeleteBreaker {
   }
 
   get isTripped(): boolean {
-    return this.#hasLive(this.#held);
+    return this.#hasLive(this.#withheld);
   }
 
   /** What the operator is asked. Undefined: nothing. */
   get question(): string | undefined {
     if (!this.isTripped) return undefined;
-    const examples = [...this.#held].slice(0, 5).join(', ');
-    const total = Math.max(this.#options.total(), this.#held.size);
-    return `${count(this.#held.size)} of ${count(total)} under ${this.#where(this.#held)} are gone at Consul (${examples})`;
+    const examples = [...this.#withheld].slice(0, 5).join(', ');
+    const total = Math.max(this.#options.total(), this.#withheld.size);
+    return `${count(this.#withheld.size)} of ${count(total)} under ${this.#where(this.#withheld)} are gone at Consul (${examples})`;
   }
 
   /** How many entries are kept although Consul lacks them. */
   get size(): number {
-    return this.#held.size + this.#denied.size;
+    return this.#withheld.size + this.#denied.size;
   }
 
   /** Names the keys whose deletion an operator has forbidden. */
@@ -151,15 +153,15 @@ export class DeleteBreaker {
     );
   }
 
-  #hold(names: readonly string[]): void {
+  #withhold(names: readonly string[]): void {
     const { gateway, evidence } = this.#deps;
     const isNew = !this.isTripped;
-    for (const name of names) this.#held.add(name);
+    for (const name of names) this.#withheld.add(name);
     if (!isNew) return;
     this.#returned = 0;
     this.#returnedIn.clear();
-    this.heldSinceMs = gateway.clock.monoMs();
-    const text = `${names.length} keys under ${this.#where(this.#held)} are gone at Consul`;
+    this.withheldSinceMs = gateway.clock.monoMs();
+    const text = `${names.length} keys under ${this.#where(this.#withheld)} are gone at Consul`;
     gateway.log.warn({ deletes: names.length }, `mass delete held back: ${text}`);
     evidence.mark('mass-delete', text);
   }

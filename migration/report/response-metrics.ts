@@ -92,7 +92,10 @@ const unknownNames: Harm = {
   cause: () => 'the DNS token lacks a permission, or services have no healthy instance',
 };
 
-/** Each is held against half its time in the first window, so that a small shift across a bound does not count. */
+/**
+ * The share of responses above each bound is compared with the first window's share above half of it: above 200 ms now with above
+ * 100 ms then. So a small shift across a bound does not count.
+ */
 const delaysOf = (unexplainedMs: (row: Responses[number]) => number): readonly Harm[] =>
   timeClassesMs
     .filter((ms) => ms >= 100)

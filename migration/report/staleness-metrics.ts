@@ -16,7 +16,10 @@ import type { SubjectChanges } from './subjects/subject-metrics.ts';
 
 // The consistency of two reports, as the first metrics of their diff.
 
-/** From 100 ms to over a minute. Each is held against half its time in the first window. */
+/**
+ * Thresholds from 100 ms to over a minute. The share of delays above a threshold is compared with the first window's share above
+ * half of it: above 200 ms now with above 100 ms then. So a small shift across a threshold does not count.
+ */
 const delaysMs = Array.from({ length: 20 }, (_, step) => 100 * Math.SQRT2 ** step);
 const [slowdownMin, slowdownMax] = [1.25, 8];
 /** Gateways with a shorter round trip are at one site. */

@@ -197,8 +197,8 @@ export class GroupPeers {
 
   #has({ rows }: Written): boolean {
     const isHere = (row: NonNullable<Written['rows']>[number]): boolean => {
-      const held = this.#context.gateway.view.get(row.kind, row.key);
-      return held !== undefined && compareVersions(held, row) >= 0;
+      const existing = this.#context.gateway.view.get(row.kind, row.key);
+      return existing !== undefined && compareVersions(existing, row) >= 0;
     };
     return rows?.every(isHere) === true;
   }

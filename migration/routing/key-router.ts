@@ -315,7 +315,9 @@ export class KeyRouter {
     const afterStep = async (refusal: Reply | undefined): Promise<Reply | undefined> => {
       if (refusal === undefined || isConsistent(asked) || !rules().some(isGuarded)) return refusal;
       const { promise, resolve } = Promise.withResolvers<void>();
-      await inTime(gateway.clock, gateway.groupWaits().holdMs, promise).finally(phases.onChange(resolve));
+      await inTime(gateway.clock, gateway.groupWaits().ownerWaitMs, promise).finally(
+        phases.onChange(resolve),
+      );
       return missedStep();
     };
     return {

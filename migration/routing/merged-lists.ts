@@ -157,7 +157,7 @@ function nameOf(asked: RoutedRequest): string {
 }
 
 function asItCame({ status, body, stored, header }: SourceAnswer & KeptBody): Reply {
-  stored?.hold();
+  stored?.retain();
   return { kind: 'reply', status, body, ...(stored && { stored }), contentType: header('content-type') };
 }
 

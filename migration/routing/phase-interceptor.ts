@@ -172,7 +172,7 @@ export class PhaseInterceptor implements Interceptor {
     if (phases.known || route.family === 'own' || this.#isForAgentOfTrial(route)) return undefined;
     return new Promise((resolve) => {
       const stops = [
-        gateway.clock.after(gateway.groupWaits().holdMs, end),
+        gateway.clock.after(gateway.groupWaits().ownerWaitMs, end),
         phases.onChange(() => phases.known && end()),
       ];
       function end(): void {

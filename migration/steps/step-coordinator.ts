@@ -28,7 +28,7 @@ import { gatesOf, heldLocks, indexesGrow, writesPastGateways, type Gate } from '
 import { actionsOf, orderProblem, settingsAdvice } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
 import { primaryImportRefusal } from './primary-import.ts';
-import { holdMsOf, type StepOrder } from './step-order.ts';
+import { writePauseMsOf, type StepOrder } from './step-order.ts';
 import { claimCutover, restoreTermKey } from './term-key-restore.ts';
 import { actMs, untilApplied, type LateGateway } from './until-applied.ts';
 import { ask } from '../calls/calls.ts';
@@ -491,7 +491,7 @@ export class StepCoordinator {
       },
     };
     if (isKv && to === 'cutover') await this.#parts.sessionsReady(actMs);
-    const writePauseMsMax = holdMsOf(order.hold ?? '') ?? settings.writePauseMsMax;
+    const writePauseMsMax = writePauseMsOf(order.hold ?? '') ?? settings.writePauseMsMax;
     const acceptsContested = overridden.includes(writesPastGateways);
     // That gate may have been green a moment ago.
     const acceptsLowerIndexes = [...order.skip, ...overridden].includes(indexesGrow);

@@ -7,7 +7,7 @@ import { kindSchema, prefixSchema, reasonSchema } from '../calls/schemas.ts';
 // An operator's command to make a step.
 
 /** Milliseconds; undefined: no duration that a write pause may have. */
-export function holdMsOf(text: string): number | undefined {
+export function writePauseMsOf(text: string): number | undefined {
   const parsed = parseGoDuration(text);
   const ms = parsed.ok ? parsed.value / 1e6 : 0;
   return ms >= 100 && ms <= 10_000 ? ms : undefined;
@@ -29,7 +29,7 @@ export const stepOrder = z.strictObject({
   hold: z
     .string()
     .max(64)
-    .refine((text) => holdMsOf(text) !== undefined, 'the write pause may be 100ms to 10s')
+    .refine((text) => writePauseMsOf(text) !== undefined, 'the write pause may be 100ms to 10s')
     .optional(),
   /** How much evidence a cutover needs, in place of `report_window`. The gateways then gather it actively. */
   evidence: evidenceDuration.optional(),

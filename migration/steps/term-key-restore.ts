@@ -102,7 +102,7 @@ export function openTermKeyRestore(
       const ownership = { zoneTerm: zone.term, ballot: leadership?.ballot ?? 0 };
       const period = leadership && Math.floor(gateway.clock.monoMs() / leaderLooksMs);
       const name = `${rule.term} ${ownershipText(ownership)} ${period}`;
-      // A new leader resets the key while its predecessor's pause still holds writes, so that none of them fails.
+      // A new leader resets the key while its predecessor's write pause lasts, so that none of them fails.
       const mustWait = (): boolean => (leadership === undefined ? pauses.size > 0 : isMoving());
       if (looked.get(rule.prefix) === name || mustWait()) continue;
       // Taken before the leadership is confirmed, so that no pause of a later cutover is among them.

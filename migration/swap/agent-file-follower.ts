@@ -66,14 +66,14 @@ export class AgentFileFollower {
     const local = this.#local;
     const wanted = hostRegistrations(this.#config(), files);
     const registered = local.registered();
-    const heldChecks = new Map(registered.checks.map((check) => [check.definition.checkId, check]));
+    const registeredChecks = new Map(registered.checks.map((check) => [check.definition.checkId, check]));
     const checks = wanted.checks.filter((check) => {
-      const before = heldChecks.get(check.definition.checkId);
+      const before = registeredChecks.get(check.definition.checkId);
       return check.source === 'api' && (before === undefined || textOf(before) !== textOf(check));
     });
-    const heldServices = new Map(registered.services.map((service) => [service.value.id, service]));
+    const registeredServices = new Map(registered.services.map((service) => [service.value.id, service]));
     const services = wanted.services.filter((service) => {
-      const before = heldServices.get(service.value.id);
+      const before = registeredServices.get(service.value.id);
       return (
         service.source === 'api' &&
         (before === undefined || !isDeepStrictEqual(before, this.#withTagsOf(before, service)))
@@ -89,8 +89,10 @@ export class AgentFileFollower {
     const wantedChecks = new Set(wanted.checks.map(({ definition }) => definition.checkId));
     const wantedServices = new Set(wanted.services.map(({ value }) => value.id));
     const outcomes: Promise<AgentOutcome>[] = [
-      ...[...heldChecks.keys()].filter((id) => !wantedChecks.has(id)).map((id) => local.deregisterCheck(id)),
-      ...[...heldServices.keys()]
+      ...[...registeredChecks.keys()]
+        .filter((id) => !wantedChecks.has(id))
+        .map((id) => local.deregisterCheck(id)),
+      ...[...registeredServices.keys()]
         .filter((id) => !wantedServices.has(id))
         .map((id) => local.deregisterService(id)),
       ...services.map(({ value, token }) =>

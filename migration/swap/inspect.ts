@@ -244,9 +244,9 @@ function writesByToken(
     {
       node: { node: nodeName, id: '', address: '', taggedAddresses: null, meta: null },
       services,
-      checks: checks.map((held) => ({
-        held,
-        value: checkValueOf(nodeName, held, serviceOf(held.definition.serviceId)),
+      checks: checks.map((registered) => ({
+        registered,
+        value: checkValueOf(nodeName, registered, serviceOf(registered.definition.serviceId)),
       })),
     },
     (name) => tokens.get(name),

@@ -107,10 +107,10 @@ export class Placeholder {
   }
 
   /**
-   * As `hold`, for an interrupted swap, which may fail again. Starts that keep failing hold nothing: nobody runs the host's checks then, and
-   * Consul must see it fail. @throws StartupError
+   * As `keepAlive`, for an interrupted swap, which may fail again. Starts that keep failing do not keep the placeholder alive:
+   * nobody runs the host's checks then, and Consul must see it fail. @throws StartupError
    */
-  holdWhileStarting(): void {
+  keepAliveWhileStarting(): void {
     if (!this.#isKept) return;
     this.assertOwner();
     const mark = startMarks.find((name) => !existsSync(this.#file(name)));
@@ -118,14 +118,14 @@ export class Placeholder {
     try {
       closeSync(openSync(this.#file(mark), 'wx'));
     } catch {
-      // A start that cannot be counted holds the placeholder once it attaches.
+      // A start that cannot be counted keeps the placeholder alive only once it attaches.
       return;
     }
     this.#keepRunning();
   }
 
   /** Keeps the placeholder of a kept host running. It adopts one that runs, unless that is outdated or hangs. @throws StartupError */
-  hold(log?: Log): void {
+  keepAlive(log?: Log): void {
     this.#log = log;
     if (!this.#isKept) return;
     this.assertOwner();
@@ -179,7 +179,7 @@ export class Placeholder {
     }
   }
 
-  /** Unless a light agent holds it again soon, the placeholder ends, and Consul sees the host fail. */
+  /** Unless a light agent calls `keepAlive` again soon, the placeholder ends, and Consul sees the host fail. */
   release(): void {
     clearInterval(this.#timer);
     this.#timer = undefined;

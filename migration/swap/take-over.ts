@@ -153,7 +153,7 @@ async function replaceConsul(
     performance.now() < dueMs && (await agent.isListening());
   )
     await delay(portMs);
-  placeholder.hold(log);
+  placeholder.keepAlive(log);
 }
 
 async function untilPublished(

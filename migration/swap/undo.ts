@@ -99,12 +99,12 @@ async function giveBack(
   const store = await openStore(config, isRunning ? timeoutMs : 0, lines);
   try {
     if (isSwapped(config)) {
-      const held = registrationsIn(store, config, nodeToken(tokens));
-      writeConsulFiles(config, held, Date.now());
+      const existing = registrationsIn(store, config, nodeToken(tokens));
+      writeConsulFiles(config, existing, Date.now());
       const count = (all: Registrations[keyof Registrations]): number =>
         all.filter(({ source }) => source === 'api').length;
       lines.push(
-        `Wrote ${plural(count(held.services), 'service')} and ${plural(count(held.checks), 'check')} for Consul's agent.`,
+        `Wrote ${plural(count(existing.services), 'service')} and ${plural(count(existing.checks), 'check')} for Consul's agent.`,
       );
       replaceFile(progressFile(config), '');
     }

@@ -26,12 +26,12 @@ const duplicate: MergeOutcome = { kind: 'duplicate' };
 const older: MergeOutcome = { kind: 'older' };
 
 /** Merges a last-writer-wins register by a total order of versions: idempotent, commutative and associative. */
-export function merge(held: VersionedValue | undefined, incoming: VersionedValue): MergeOutcome {
-  if (held === undefined) return apply;
-  const order = compareVersions(incoming, held);
+export function merge(existing: VersionedValue | undefined, incoming: VersionedValue): MergeOutcome {
+  if (existing === undefined) return apply;
+  const order = compareVersions(incoming, existing);
   if (order > 0) return apply;
   if (order < 0) return older;
-  const bytes = compareValues(incoming.value, held.value);
+  const bytes = compareValues(incoming.value, existing.value);
   if (bytes === 0) return duplicate;
   return { kind: 'conflict', incomingWins: bytes > 0 };
 }

@@ -64,15 +64,15 @@ export function unionRanges(a: SeqRanges, b: SeqRanges): SeqRanges {
   return union;
 }
 
-/** The seqs in `wanted` that are not in `held`. */
-export function missingRanges(wanted: SeqRanges, held: SeqRanges): SeqRanges {
+/** The seqs in `wanted` that are not in `existing`. */
+export function missingRanges(wanted: SeqRanges, existing: SeqRanges): SeqRanges {
   const missing: SeqRange[] = [];
   let first = 0;
   for (const want of wanted) {
     let { from } = want;
-    while ((held[first]?.to ?? Infinity) < from) first += 1;
-    for (let at = first; at < held.length; at++) {
-      const have = held[at] as SeqRange;
+    while ((existing[first]?.to ?? Infinity) < from) first += 1;
+    for (let at = first; at < existing.length; at++) {
+      const have = existing[at] as SeqRange;
       if (have.from > want.to) break;
       if (have.from > from) missing.push({ from, to: have.from - 1 });
       from = have.to + 1;
@@ -107,7 +107,7 @@ export function upTo(ranges: SeqRanges, to: number): SeqRanges {
     .map((range) => ({ ...range, to: Math.min(range.to, to) }));
 }
 
-/** Whether all of `wanted` is in `held`. */
-export function coversRanges(held: SeqRanges, wanted: SeqRanges): boolean {
-  return missingRanges(wanted, held).length === 0;
+/** Whether all of `wanted` is in `existing`. */
+export function coversRanges(existing: SeqRanges, wanted: SeqRanges): boolean {
+  return missingRanges(wanted, existing).length === 0;
 }

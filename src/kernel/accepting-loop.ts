@@ -13,7 +13,7 @@ export class AcceptingLoop implements EventLoop {
   readonly monoMs: () => number;
   readonly #loop: EventLoop;
   /** Undefined while no connections arrive. */
-  #held: (() => void)[] | undefined;
+  #deferred: (() => void)[] | undefined;
   #hasAccepted = false;
   #rounds = 0;
 
@@ -25,22 +25,22 @@ export class AcceptingLoop implements EventLoop {
   /** To be called for each new connection, since more may be waiting behind it. */
   accepted(): void {
     this.#hasAccepted = true;
-    if (this.#held !== undefined) return;
-    this.#held = [];
+    if (this.#deferred !== undefined) return;
+    this.#deferred = [];
     this.#rounds = 0;
     this.#loop.defer(this.#endRound);
   }
 
   readonly defer = (callback: () => void): void => {
-    if (this.#held === undefined) this.#loop.defer(callback);
-    else this.#held.push(callback);
+    if (this.#deferred === undefined) this.#loop.defer(callback);
+    else this.#deferred.push(callback);
   };
 
   readonly #endRound = (): void => {
     const goesOn = this.#hasAccepted && ++this.#rounds < acceptingRoundsMax;
     this.#hasAccepted = false;
     if (goesOn) return this.#loop.defer(this.#endRound);
-    for (const callback of this.#held ?? []) this.#loop.defer(callback);
-    this.#held = undefined;
+    for (const callback of this.#deferred ?? []) this.#loop.defer(callback);
+    this.#deferred = undefined;
   };
 }

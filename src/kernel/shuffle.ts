@@ -3,9 +3,9 @@ export function shuffled<T>(items: readonly T[], random: () => number): readonly
   const order = [...items];
   for (let i = order.length - 1; i > 0; i--) {
     const j = Math.floor(random() * (i + 1));
-    const held = order[i] as T;
+    const item = order[i] as T;
     order[i] = order[j] as T;
-    order[j] = held;
+    order[j] = item;
   }
   return order;
 }

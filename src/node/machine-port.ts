@@ -43,7 +43,7 @@ export interface MachineOptions {
   readonly random: () => number;
   readonly now: Instant;
   /** How long a request waits for the owner of a zone. */
-  readonly holdMs: number;
+  readonly ownerWaitMs: number;
   /** Left out: `defaultGroupSettings`. */
   readonly groups?: GroupSettings;
   /** Milliseconds of a session's TTL, such as "15s"; 0 when the text is empty. */

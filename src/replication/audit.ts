@@ -115,12 +115,12 @@ export class Audit {
     const place = (origin: OriginId): number => {
       let at = places.get(origin);
       if (at === undefined) {
-        const held = log.originLog(origin);
-        const told = held !== undefined && origins.length < 2 * auditOriginsMax;
+        const existing = log.originLog(origin);
+        const told = existing !== undefined && origins.length < 2 * auditOriginsMax;
         // An index past the end of the table: the peer learns nothing of this origin, so it concludes nothing.
         at = told ? origins.length : 2 * auditOriginsMax;
         places.set(origin, at);
-        if (told) origins.push({ origin, nodeId: held.nodeId, seen: held.seen });
+        if (told) origins.push({ origin, nodeId: existing.nodeId, seen: existing.seen });
       }
       return at;
     };

@@ -175,13 +175,13 @@ export class GapRepair {
   /** Sends the entries that a peer asks for, as far as they are here. */
   answer(message: WantMessage, from: Endpoint, nowMs: number): void {
     const { log, outbox, broadcast, stats, topology, origins } = this.#options;
-    const held = log.originLog(message.origin);
-    if (held === undefined) return;
+    const existing = log.originLog(message.origin);
+    if (existing === undefined) return;
     const by = topology.self.id;
     const offerSync = (): void =>
       outbox.sendNow(from, 'packet', { kind: 'sync-hint', by, digest: origins.digest, root: by });
     // The peer needs whole state, which a sync brings.
-    if (includesCollected(held, message.ranges)) return offerSync();
+    if (includesCollected(existing, message.ranges)) return offerSync();
     const entries: EntryBody[] = [];
     let room = answerBytesMax;
     const add = (range: SeqRanges[number]): void => {
@@ -194,7 +194,7 @@ export class GapRepair {
     // Read newest first, so that the newest fit; sent oldest first.
     for (const range of message.ranges.toReversed()) add(range);
     // Overwritten entries count only with the later ones. If the peer had to ask for those, they could be overwritten by then too.
-    const later = { from: headOf(message.ranges) + 1, to: headOf(held.seen) };
+    const later = { from: headOf(message.ranges) + 1, to: headOf(existing.seen) };
     if (later.from <= later.to && entries.some(isOverwritten)) add(later);
     // A want would be repeated before a large answer has crossed a narrow link. A sync waits for its pages.
     if (answerBytesMax - room > streamBytesMin && topology.farRegionOf(message.by) !== undefined)
@@ -208,7 +208,7 @@ export class GapRepair {
       const context = contextOf(log, origin, dots);
       const reply = {
         ...({ kind: 'dots', tag: 0, lead: false, origin } as const),
-        nodeId: held.nodeId,
+        nodeId: existing.nodeId,
         dots,
         context,
       };

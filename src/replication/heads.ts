@@ -127,15 +127,19 @@ export class Heads {
       Math.floor(left / headBytes),
     );
     if (room < 1) return undefined;
-    const held = this.#tokens.get(peerId);
+    const existing = this.#tokens.get(peerId);
     return {
       kind: 'heads',
       by: this.#topology.self.id,
       token: { life: this.#life, atMs: this.#clock(now.monoMs) },
       echo:
-        held === undefined
+        existing === undefined
           ? null
-          : { life: held.life, atMs: held.atMs, heldMs: Math.floor(now.monoMs - held.receivedMs) },
+          : {
+              life: existing.life,
+              atMs: existing.atMs,
+              heldMs: Math.floor(now.monoMs - existing.receivedMs),
+            },
       claims,
       heads: this.#choose(room, peerId, now),
     };

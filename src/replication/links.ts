@@ -110,11 +110,11 @@ function waitMs({ srttMs, varMs }: Estimate, slackMs: number): number {
   return Math.min(rtoMsMax, srttMs + Math.max(4 * varMs, slackMs));
 }
 
-function smoothed(held: Estimate | undefined, measuredMs: number): Estimate {
+function smoothed(existing: Estimate | undefined, measuredMs: number): Estimate {
   const rttMs = Math.min(measuredMs, rttMsMax);
   // TCP begins with half of the round trip. A needless copy costs less than a region that waits that long.
-  if (held === undefined) return { srttMs: rttMs, varMs: rttMs / 20 };
-  held.varMs += (Math.abs(rttMs - held.srttMs) - held.varMs) / 4;
-  held.srttMs += (rttMs - held.srttMs) / 8;
-  return held;
+  if (existing === undefined) return { srttMs: rttMs, varMs: rttMs / 20 };
+  existing.varMs += (Math.abs(rttMs - existing.srttMs) - existing.varMs) / 4;
+  existing.srttMs += (rttMs - existing.srttMs) / 8;
+  return existing;
 }

@@ -10,7 +10,7 @@ const pageMs = 3;
 const bytesAheadMax = 2 << 20;
 
 /**
- * How a sync asks for entries. Reading a page holds up the peer, and merging it this gateway. So where pages have many
+ * How a sync asks for entries. Reading a page delays the peer, and merging it this gateway. So where pages have many
  * records the sync asks for smaller ones, and for more of them at once, which keeps a long link as full.
  */
 export class PullPace {

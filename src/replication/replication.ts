@@ -160,34 +160,34 @@ export class Replication {
 
   /** A member is new or has changed. */
   setPeer(peer: Peer, now: Instant): void {
-    const held = this.#topology.peer(peer.id);
-    if (held === peer) return;
+    const existing = this.#topology.peer(peer.id);
+    if (existing === peer) return;
     this.#topology.set(peer);
-    if (held?.live !== peer.live || held.origin !== peer.origin || held.region !== peer.region) {
-      if (held !== undefined) this.#regionFreshness.removeOrigin(held.region, held.origin, false);
+    if (existing?.live !== peer.live || existing.origin !== peer.origin || existing.region !== peer.region) {
+      if (existing !== undefined) this.#regionFreshness.removeOrigin(existing.region, existing.origin, false);
       if (peer.live) this.#regionFreshness.addOrigin(peer.region, peer.origin);
       else this.#regionFreshness.removeOrigin(peer.region, peer.origin, true);
       this.#stability.membersChanged();
     }
     if (peer.hasLeft !== true) this.#leftMs.delete(peer.id);
     else if (!this.#leftMs.has(peer.id)) this.#leftMs.set(peer.id, now.monoMs);
-    if (!peer.live || held?.live === true) return;
+    if (!peer.live || existing?.live === true) return;
     if (!this.#hasPlannedSync) {
       // Fetches what was missed while this gateway was down, once membership has named all members.
       this.#hasPlannedSync = true;
       this.#sync.plan(undefined, now.monoMs + gatherMs);
     }
-    this.#ownHeadQuery.memberLives(peer.id, held === undefined, now.monoMs);
-    if (held !== undefined) this.#partitionRecovery.memberReturned(peer, now.monoMs);
+    this.#ownHeadQuery.memberLives(peer.id, existing === undefined, now.monoMs);
+    if (existing !== undefined) this.#partitionRecovery.memberReturned(peer, now.monoMs);
   }
 
   forgetPeer(id: string): void {
-    const held = this.#topology.peer(id);
-    if (held === undefined) return;
+    const existing = this.#topology.peer(id);
+    if (existing === undefined) return;
     this.#topology.delete(id);
     this.#links.forget(id);
     this.#ownHeadQuery.forget(id);
-    this.#regionFreshness.removeOrigin(held.region, held.origin, false);
+    this.#regionFreshness.removeOrigin(existing.region, existing.origin, false);
     this.#stability.membersChanged();
   }
 

@@ -23,8 +23,8 @@ export function highestReusedSeq(
   let highest: number | undefined;
   for (const entry of entries) {
     if (entry.records.length === 0 || !hasSeq(seen, entry.seq)) continue;
-    const held = log.read(origin, { from: entry.seq, to: entry.seq }, 1, Infinity)[0];
-    if (held !== undefined && held.seq === entry.seq && differ(log, held.records, entry)) {
+    const existing = log.read(origin, { from: entry.seq, to: entry.seq }, 1, Infinity)[0];
+    if (existing !== undefined && existing.seq === entry.seq && differ(log, existing.records, entry)) {
       highest = Math.max(highest ?? 0, entry.seq);
     }
   }
@@ -54,13 +54,13 @@ export function hasEntriesLostBy(log: ReplicatedLog, { origin, head, stamp }: Lo
  */
 function differ(
   log: ReplicatedLog,
-  held: readonly ReplicatedRecord[],
+  existing: readonly ReplicatedRecord[],
   { records, size }: EntryBody,
 ): boolean {
   const stamps = new Set(records.map(({ stamp }) => stamp));
   const mayBePartial =
-    size !== undefined || held.some((ours) => stamps.has(ours.stamp) && log.hasClockStamp(ours));
-  return held.some((ours) => {
+    size !== undefined || existing.some((ours) => stamps.has(ours.stamp) && log.hasClockStamp(ours));
+  return existing.some((ours) => {
     const theirs = records.find(({ kind, key }) => kind === ours.kind && key === ours.key);
     return theirs === undefined ? !mayBePartial : compareVersions(ours, theirs) !== 0;
   });

@@ -8,7 +8,7 @@ const [laterRowsMax, laterBytesMax] = [128, 48 * 1024];
 const windowMax = 18;
 
 /**
- * Reads the pages of whole state for one peer. They are small, so that reading one holds up nobody. To fill a long link they are
+ * Reads the pages of whole state for one peer. They are small, so that reading one delays nobody. To fill a long link they are
  * sent ahead: a peer that asks for what follows a page acknowledges that page, and two more are sent, as in TCP's slow start.
  */
 export class StatePages {

@@ -232,7 +232,7 @@ export class SupersededEntries {
   }
 
   /**
-   * The batch that needs the same context. Entries that need more get a new one, so that they hold up no older ones.
+   * The batch that needs the same context. Entries that need more get a new one, so that they delay no older ones.
    */
   #batchFor(origin: OriginId, context: readonly OriginRanges[], nowMs: number): WaitingBatch {
     const own = this.#waiting.filter((batch) => batch.origin === origin);

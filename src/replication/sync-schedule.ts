@@ -22,9 +22,9 @@ export class SyncSchedule {
 
   /** Of two times for one peer, the earlier counts. */
   add(peerId: string, dueMs: number, root: string | undefined): void {
-    const held = this.#byPeer.get(peerId);
-    if (held !== undefined ? held.dueMs <= dueMs : this.#byPeer.size >= plannedMax) return;
-    this.#byPeer.set(peerId, { dueMs, root: root ?? held?.root });
+    const existing = this.#byPeer.get(peerId);
+    if (existing !== undefined ? existing.dueMs <= dueMs : this.#byPeer.size >= plannedMax) return;
+    this.#byPeer.set(peerId, { dueMs, root: root ?? existing?.root });
   }
 
   /** Removes and answers the sync that has been due for longest; undefined when none is due. */

@@ -111,15 +111,15 @@ export class SyncServer {
     let entries = 0;
     let whole = true;
     for (const { origin, ranges } of message.items) {
-      const held = this.#log.originLog(origin);
-      if (held === undefined) continue;
-      if (includesCollected(held, ranges)) {
+      const existing = this.#log.originLog(origin);
+      if (existing === undefined) continue;
+      if (includesCollected(existing, ranges)) {
         this.#offerWholeState(message.by, from);
         continue;
       }
       const bodies: EntryBody[] = [];
       const superseded: SeqRange[] = [];
-      const head = headOf(held.seen);
+      const head = headOf(existing.seen);
       for (const range of ranges.toReversed()) {
         const to = Math.min(range.to, head);
         if (to < range.from) continue;
@@ -142,13 +142,13 @@ export class SyncServer {
         }
         const last = read.at(-1);
         // The log decides how much it reads, so what it left out is looked up instead of calculated.
-        if (last !== undefined && hasBelow(held.seen, range.from, last.seq)) {
+        if (last !== undefined && hasBelow(existing.seen, range.from, last.seq)) {
           whole = false;
           break;
         }
       }
       if (bodies.length + superseded.length > 0) {
-        groups.push({ origin, nodeId: held.nodeId, superseded: superseded.toReversed(), dots: bodies });
+        groups.push({ origin, nodeId: existing.nodeId, superseded: superseded.toReversed(), dots: bodies });
       }
     }
     const overwritten = groups.flatMap(({ origin, superseded, dots: bodies }) =>

@@ -103,19 +103,20 @@ export class Topology {
   }
 
   set(peer: Peer): void {
-    const held = this.#peers.get(peer.id);
+    const existing = this.#peers.get(peer.id);
     this.#peers.set(peer.id, peer);
-    if (held?.live === true && (!peer.live || held.region !== peer.region)) this.#removeLive(held);
-    if (peer.live && (held?.live !== true || held.region !== peer.region)) {
+    if (existing?.live === true && (!peer.live || existing.region !== peer.region))
+      this.#removeLive(existing);
+    if (peer.live && (existing?.live !== true || existing.region !== peer.region)) {
       this.#addLive(this.#region(peer.region), peer.id);
     }
   }
 
   delete(id: string): void {
-    const held = this.#peers.get(id);
-    if (held === undefined) return;
+    const existing = this.#peers.get(id);
+    if (existing === undefined) return;
     this.#peers.delete(id);
-    if (held.live) this.#removeLive(held);
+    if (existing.live) this.#removeLive(existing);
   }
 
   /** The region of a peer, if it is not this one. */

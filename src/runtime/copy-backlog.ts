@@ -38,7 +38,7 @@ const turnCostMin = requestCost;
 const [queueCostMax, allCostMax] = [4 << 20, 32 << 20];
 
 /**
- * Keeps the writes of other owners from holding up probes, clients, and the log of this region's group.
+ * Keeps the writes of other owners from delaying probes, clients, and the log of this region's group.
  *
  * While the gateway keeps up, log entries stand among all other inputs, in their order. Entries that come faster wait here, and
  * the drive loop gives the queues turns in the time that is left. A full queue drops what comes, and a sync fetches that later.

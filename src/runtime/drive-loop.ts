@@ -61,7 +61,7 @@ export interface DriveLoopOptions {
    */
   readonly onDefect?: (error: unknown) => void;
   /** Learns how long each round takes. */
-  readonly holds?: LoopStalls;
+  readonly stalls?: LoopStalls;
   /** Learns of each long wait for the disk. */
   readonly onSlowDisk?: (ms: number) => void;
 }
@@ -444,8 +444,8 @@ export class DriveLoop {
   }
 
   #timed<T>(what: () => string, work: () => T): T {
-    const { holds } = this.#options;
-    return holds === undefined ? work() : holds.during(what, work);
+    const { stalls } = this.#options;
+    return stalls === undefined ? work() : stalls.during(what, work);
   }
 
   #slice(): boolean {

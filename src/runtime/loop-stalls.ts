@@ -1,30 +1,30 @@
-/** What held the event loop, and for how long. */
-export interface Hold {
+/** What stalled the event loop, and for how long. */
+export interface Stall {
   readonly what: string;
   readonly ms: number;
 }
 
 export interface LoopStallsOptions {
   readonly monoMs: () => number;
-  /** Called for each hold of at least `longMs`. */
-  readonly onLong: (hold: Hold) => void;
+  /** Called for each stall of at least `longMs`. */
+  readonly onLong: (stall: Stall) => void;
   readonly longMs: number;
 }
 
-/** The longest hold is told of the present period and the one before, so that no reader misses it. */
+/** `longest` covers the present period and the one before, so that no reader misses it. */
 const periodMs = 10_000;
 
 const unnamed = 'doing work in the background, freeing memory, or waiting for a processor';
 
-/** Holds without a name are noticed from about this length on. A shorter time would keep an idle gateway awake. */
+/** Stalls without a name are noticed from about this length on. A shorter time would keep an idle gateway awake. */
 const beatMs = 50;
 
 /** A shorter part is not asked for its name. */
 const partMsMin = 2;
 
-const none: Hold = { what: 'nothing', ms: 0 };
+const none: Stall = { what: 'nothing', ms: 0 };
 
-/** Knows what holds the event loop: while one piece of work runs, nobody else is served. */
+/** Knows what stalls the event loop: while one piece of work runs, nobody else is served. */
 export class LoopStalls {
   readonly #options: LoopStallsOptions;
   #depth = 0;
@@ -40,8 +40,8 @@ export class LoopStalls {
     this.#options = options;
   }
 
-  /** The longest hold of the last 10 to 20 seconds. */
-  get longest(): Hold {
+  /** The longest stall of the last 10 to 20 seconds. */
+  get longest(): Stall {
     this.#turn(this.#options.monoMs());
     return this.#longest.ms >= this.#longestBefore.ms ? this.#longest : this.#longestBefore;
   }
@@ -68,7 +68,7 @@ export class LoopStalls {
     }
   }
 
-  /** A timer has come so much too late. What named work does not explain of that, other work has caused. */
+  /** Records that a timer fired `lateMs` late. The part that named work does not explain counts as a stall without a name. */
   beat(lateMs: number): void {
     this.#turn(this.#options.monoMs());
     if (lateMs > this.#namedMs) this.#end(() => unnamed, lateMs - this.#namedMs);
@@ -77,9 +77,9 @@ export class LoopStalls {
 
   #end(what: () => string, ms: number): void {
     // A part that took most of the time says more than the whole.
-    const hold = { what: this.#part.ms > ms / 2 ? this.#part.what : what(), ms };
-    if (ms > this.#longest.ms) this.#longest = hold;
-    if (ms >= this.#options.longMs) this.#options.onLong(hold);
+    const stall = { what: this.#part.ms > ms / 2 ? this.#part.what : what(), ms };
+    if (ms > this.#longest.ms) this.#longest = stall;
+    if (ms >= this.#options.longMs) this.#options.onLong(stall);
   }
 
   #turn(now: number): void {
@@ -91,12 +91,12 @@ export class LoopStalls {
   }
 }
 
-/** Has `holds` learn of work that does not name itself. Answers how to stop. */
-export function startBeats(holds: LoopStalls): () => void {
+/** Starts a timer whose lateness reveals stalls that no call of `during` has measured. Returns a function that stops it. */
+export function startBeats(stalls: LoopStalls): () => void {
   let lastMs: number | undefined;
   const timer = setInterval(() => {
     const nowMs = performance.now();
-    holds.beat(nowMs - (lastMs ?? nowMs) - beatMs);
+    stalls.beat(nowMs - (lastMs ?? nowMs) - beatMs);
     lastMs = nowMs;
   }, beatMs).unref();
   return () => clearInterval(timer);

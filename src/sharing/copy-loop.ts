@@ -220,9 +220,9 @@ export class CopyLoop {
   }
 
   async #putFacts(facts: HomeFacts): Promise<void> {
-    const held = this.#facts();
+    const existing = this.#facts();
     const names = ['services', 'acls', 'defaultPolicy', 'keyListPolicy'] satisfies (keyof HomeFacts)[];
-    if (JSON.stringify(held, names) !== JSON.stringify(facts, names))
+    if (JSON.stringify(existing, names) !== JSON.stringify(facts, names))
       await this.#commit({ changes: [], facts });
   }
 

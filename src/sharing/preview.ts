@@ -67,8 +67,8 @@ async function differingKeys(
   while (queue.length > 0) {
     const { rows, unfinished } = await link.fetch(comparison, queue, fetchRowsMax);
     for (const { key, value } of rows) {
-      const [held, digest] = [own.read(key), digestOfRow(key, value)];
-      if (held !== undefined && digestOfRow(key, held).hash !== digest.hash) differing.add(key);
+      const [existing, digest] = [own.read(key), digestOfRow(key, value)];
+      if (existing !== undefined && digestOfRow(key, existing).hash !== digest.hash) differing.add(key);
       index.claim(key, digest);
     }
     queue.push(...unfinished);

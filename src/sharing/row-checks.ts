@@ -84,8 +84,8 @@ function aclProblem(view: ReadView, { key, value }: FeedRow): string | undefined
   if (table !== 'token') return undefined;
   const isAnonymous = entry.accessorId === anonymousTokenId && entry.secretId === anonymousSecret;
   if (!isAnonymous && !isDigestOnly(entry.secretId)) return 'its secret is not a digest';
-  const held = view.get(Kind.acl, key)?.value;
-  return held && !isGlobalAcl(key, held) ? 'a local token has its accessor id' : undefined;
+  const existing = view.get(Kind.acl, key)?.value;
+  return existing && !isGlobalAcl(key, existing) ? 'a local token has its accessor id' : undefined;
 }
 
 function instanceProblem({ services }: HomeFacts, { key, value }: FeedRow): string | undefined {

@@ -116,10 +116,10 @@ export function withIndexSuffixes(
   seats: readonly GroupSeat[],
   before: readonly GroupSeat[],
 ): readonly GroupSeat[] {
-  const held = new Map(before.map(({ nodeId, lane }, at) => [nodeId, lane ?? at]));
-  const taken = new Set(seats.map(({ nodeId }) => held.get(nodeId)));
+  const existing = new Map(before.map(({ nodeId, lane }, at) => [nodeId, lane ?? at]));
+  const taken = new Set(seats.map(({ nodeId }) => existing.get(nodeId)));
   const free = Array.from({ length: seatSuffixCount }, (_, at) => at).filter((suffix) => !taken.has(suffix));
-  return seats.map((seat) => ({ ...seat, lane: held.get(seat.nodeId) ?? free.shift() ?? 0 }));
+  return seats.map((seat) => ({ ...seat, lane: existing.get(seat.nodeId) ?? free.shift() ?? 0 }));
 }
 
 /** A dissolved group stays so, whatever a leader writes that has not heard of it. */
@@ -170,12 +170,12 @@ export function applyGroupCommand(
 
 /** Sets the mark in the register of the scope's group. An empty mark ends the one before. */
 export function markUnfinished(scope: WriteScope, mark: UnfinishedKeys): void {
-  const held = must(scope.view.get(Kind.group, scope.groupId ?? '')?.value);
-  const group = decodeValue<GroupValue>(held);
+  const existing = must(scope.view.get(Kind.group, scope.groupId ?? '')?.value);
+  const group = decodeValue<GroupValue>(existing);
   const isEmpty = mark.prefixes.length + mark.sessions.length === 0;
   const unfinished = isEmpty
     ? group.unfinished && { endSeq: scope.nextSeq, ...group.unfinished }
     : { ...mark, ballot: group.ballot };
-  if (unfinished !== undefined && !bytesEqual(held, encodeValue({ ...group, unfinished })))
+  if (unfinished !== undefined && !bytesEqual(existing, encodeValue({ ...group, unfinished })))
     putGroup(scope, { ...group, unfinished });
 }

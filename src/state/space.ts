@@ -154,10 +154,10 @@ function ofOp(view: ReadView, op: TxnOp): readonly Growth[] {
 
 function ofPut(view: ReadView, put: Pick<KvPut, 'key' | 'value' | 'flags'>, isLock: boolean): Growth {
   const { key, value, flags } = put;
-  const held = sizeOf(key, view.get(Kind.kv, key)?.value);
+  const existing = sizeOf(key, view.get(Kind.kv, key)?.value);
   const bytes = key.length + value.length;
   const isSmallLock = (isLock || flags === semaphoreFlags) && bytes <= smallLockBytes;
-  return { key, bytes: bytes + rowBytes - held, isNew: held === 0, isSmallLock };
+  return { key, bytes: bytes + rowBytes - existing, isNew: existing === 0, isSmallLock };
 }
 
 function sizeOf(key: string, stored: Uint8Array | null | undefined): number {

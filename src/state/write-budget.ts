@@ -27,7 +27,7 @@ export class OverLimit extends Error {
   }
 }
 
-/** Holds the replicated writes of one command against the limits of write-limits.ts. */
+/** Checks the replicated writes of one command against the limits of write-limits.ts. */
 export class WriteBudget {
   readonly #isOneMessage: boolean;
   #bytes = 0;
@@ -41,12 +41,13 @@ export class WriteBudget {
     this.#isOneMessage = isOneMessage;
   }
 
-  /** `held`: the present row. One that was stored with a longer name can still be changed and deleted. @throws OverLimit */
-  take(row: Row, held: Row | undefined): void {
-    const hasNewName = held === undefined || (row.ix !== null && row.ix !== held.ix && row.kind !== Kind.kv);
+  /** `existing`: the present row. One that was stored with a longer name can still be changed and deleted. @throws OverLimit */
+  take(row: Row, existing: Row | undefined): void {
+    const hasNewName =
+      existing === undefined || (row.ix !== null && row.ix !== existing.ix && row.kind !== Kind.kv);
     if (hasNewName && hasTooLongName({ key: chosenName(row), ix: row.ix }))
       throw new OverLimit(tooLongText(row.key), 413);
-    if (this.#isOneMessage || (row.value?.length ?? 0) > (held?.value?.length ?? 0)) {
+    if (this.#isOneMessage || (row.value?.length ?? 0) > (existing?.value?.length ?? 0)) {
       this.#bytes += wireBytes(row);
       this.#records += 1;
     }

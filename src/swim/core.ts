@@ -163,7 +163,7 @@ export class SwimCore {
     return this.roster.updateAbout(id, withFacts, this.selfId, this.nowMs);
   }
 
-  /** What a member that is not held to be alive has to hear, so that it can refute it. */
+  /** What a member that is not considered alive has to hear, so that it can refute it. */
   accusation(id: string): MemberUpdate | null {
     return this.roster.get(id)?.state === 'alive' ? null : (this.updateAbout(id, false) ?? null);
   }
@@ -207,7 +207,7 @@ export class SwimCore {
       return this.#rumour(update, via, sender);
     if (current === undefined && !this.#mayEnter(merged, update.ageMs)) return;
     if (!this.#mayHaveName(merged, current)) return;
-    // A member that the sender holds to be failed may only have lost touch with the sender: it is suspected first,
+    // A member that the sender considers failed may only have lost touch with the sender: it is suspected first,
     // which gives it the time to refute (as in memberlist). Members restored from disk are older than what the sender
     // says.
     const failed = merged.state === 'failed' && current !== undefined && isLive(current);

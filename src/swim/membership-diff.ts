@@ -45,23 +45,25 @@ export class MembershipDiff {
     const aliveThere: Member[] = [];
     for (const id of [...core.roster.ids(), ...core.roster.pruned().keys()]) {
       if (id < first || (to !== '' && id >= to)) continue;
-      const held = this.#summaryOf(id);
+      const known = this.#summaryOf(id);
       const told = theirs.get(id);
-      if (held === undefined) continue;
+      if (known === undefined) continue;
       // A member that this one restored from disk, and that the other lacks, may have been forgotten meanwhile.
       if (told === undefined && !core.isCurrent) core.doubt(id);
       const member = core.roster.get(id);
-      if (member === undefined && held.state !== 'pruned') continue;
+      if (member === undefined && known.state !== 'pruned') continue;
       if (core.restored.isDoubted(id)) continue;
-      if (told === undefined || overrides(held, told) || held.factsIncarnation > told.factsIncarnation)
+      if (told === undefined || overrides(known, told) || known.factsIncarnation > told.factsIncarnation)
         lacking.push(id);
-      const isMissed = told !== undefined && held.state === 'failed' && isLive(told);
+      const isMissed = told !== undefined && known.state === 'failed' && isLive(told);
       if (isMissed && member !== undefined && aliveThere.length < probesMax) aliveThere.push(member);
     }
     const wanted = entries
       .filter((told) => {
-        const held = this.#summaryOf(told.id);
-        return held === undefined || overrides(told, held) || told.factsIncarnation > held.factsIncarnation;
+        const known = this.#summaryOf(told.id);
+        return (
+          known === undefined || overrides(told, known) || told.factsIncarnation > known.factsIncarnation
+        );
       })
       .map(({ id }) => id);
     if (lacking.length > 0) this.#sendMembers(from, lacking);
@@ -83,7 +85,7 @@ export class MembershipDiff {
       const before = core.roster.get(update.id)?.state;
       core.apply(update, 'sync', sender);
       const after = core.roster.get(update.id);
-      // The sender holds it to be failed, this member did not: a probe tells it so, and it can refute.
+      // The sender considers it failed, this member did not: a probe tells it so, and it can refute.
       if (before === 'alive' && after?.state === 'suspect' && suspected.length < probesMax)
         suspected.push(after);
     }

@@ -151,7 +151,7 @@ export class Prober {
     return core.awareness.scale(Math.max(probeTimeoutMs, timeoutMs));
   }
 
-  /** Pings a failed member. If it is alive, the ping tells it that it is held to be failed, and it refutes that. */
+  /** Pings a failed member. If it is alive, the ping tells it that it is considered failed, and it refutes that. */
   pingFailed(member: Member): void {
     const core = this.#core;
     if (this.#probes.size >= probesMax) return;

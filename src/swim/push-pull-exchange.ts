@@ -230,9 +230,9 @@ export class PushPullExchange {
     this.#reply(from, message);
     // A gateway that lost its disk counts its incarnations anew, and may reach the old number with other facts. No digest shows
     // that. Once it hears what is held of it, it refutes that.
-    const held = core.roster.get(message.facts.id);
-    if (held?.factsIncarnation === message.factsIncarnation && !sameFacts(held.facts, message.facts))
-      this.#diff.onWant(from, [held.facts.id]);
+    const known = core.roster.get(message.facts.id);
+    if (known?.factsIncarnation === message.factsIncarnation && !sameFacts(known.facts, message.facts))
+      this.#diff.onWant(from, [known.facts.id]);
     if (message.digest === core.roster.digest) return;
     this.onDifference();
     if (core.restored.mayBeTold(core.nowMs)) this.#diff.begin(from, message.members);

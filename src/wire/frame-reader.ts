@@ -13,7 +13,7 @@ export class FrameReader {
   readonly #chunks: Uint8Array[] = [];
   /** What follows `#chunks`. It stays here until a length or a frame is complete. */
   readonly #arriving = new Chunks();
-  #held = 0;
+  #bufferedBytes = 0;
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax;
@@ -21,19 +21,19 @@ export class FrameReader {
 
   push(chunk: Uint8Array): void {
     this.#arriving.push(chunk);
-    this.#held += chunk.length;
+    this.#bufferedBytes += chunk.length;
   }
 
   /**
    * The next whole frame; undefined when it is not complete; 'oversized' when it is too long, which ends the stream.
    */
   next(): Uint8Array | 'oversized' | undefined {
-    if (this.#held < frameLengthBytes) return undefined;
-    if (this.#held - this.#arriving.bytes < frameLengthBytes) this.#admit();
+    if (this.#bufferedBytes < frameLengthBytes) return undefined;
+    if (this.#bufferedBytes - this.#arriving.bytes < frameLengthBytes) this.#admit();
     const length = this.#peekLength();
     if (length > this.bytesMax) return 'oversized';
-    if (this.#held < frameLengthBytes + length) return undefined;
-    if (this.#held - this.#arriving.bytes < frameLengthBytes + length) this.#admit();
+    if (this.#bufferedBytes < frameLengthBytes + length) return undefined;
+    if (this.#bufferedBytes - this.#arriving.bytes < frameLengthBytes + length) this.#admit();
     this.#take(frameLengthBytes);
     return this.#take(length);
   }
@@ -54,7 +54,7 @@ export class FrameReader {
   }
 
   #take(length: number): Uint8Array {
-    this.#held -= length;
+    this.#bufferedBytes -= length;
     const first = this.#chunks[0];
     if (length === 0 || first === undefined) return new Uint8Array(0);
     if (first.length > length) {

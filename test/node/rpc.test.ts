@@ -14,7 +14,7 @@ import { check, put, register, serviceOf } from './machine.ts';
 
 // Requests between gateways while zones change hands. Messages arrive at once; the tests carry the log entries.
 
-const holdMs = 7000;
+const ownerWaitMs = 7000;
 
 class Fleet {
   readonly gateways: readonly Gateway[];
@@ -94,7 +94,7 @@ class Fleet {
     return new Rpc({
       nodeId: gateway.nodeId,
       replica: gateway.replica,
-      holdMs,
+      ownerWaitMs,
       owner: (nodeId) => {
         const found = byId(nodeId);
         const protocolMax = this.older.has(nodeId) ? protocolMin - 1 : protocolMin;
@@ -276,7 +276,7 @@ describe('a consistent read', () => {
     expect(fleet.effects).toEqual([confirmed]);
   });
 
-  test('waits while the zone changes hands, for `holdMs` at most', () => {
+  test('waits while the zone changes hands, for `ownerWaitMs` at most', () => {
     fleet.delegate('us/', 'a', 'b');
     fleet.at('c').pull(fleet.at('a'));
     fleet.confirm('c', 'us/k');
@@ -289,7 +289,7 @@ describe('a consistent read', () => {
 
     fleet.delegate('us/', 'b', 'c');
     fleet.confirm('a', 'us/k');
-    for (let ms = 0; ms < holdMs + 200; ms += 50) fleet.pass(50);
+    for (let ms = 0; ms < ownerWaitMs + 200; ms += 50) fleet.pass(50);
     expect(fleet.effects[1]).toMatchObject({
       confirmation: { zone: 'us/', owner: 'b', reason: 'the zone was given to another gateway' },
     });
@@ -327,7 +327,7 @@ describe('a write for a zone that changes hands', () => {
   test('is refused in the end when the new owner does not get its grant', () => {
     fleet.delegate('us/', 'a', 'b');
     fleet.hand('c', put('us/k', '1'));
-    for (let ms = 0; ms <= holdMs + 200; ms += 50) fleet.pass(50);
+    for (let ms = 0; ms <= ownerWaitMs + 200; ms += 50) fleet.pass(50);
     expect(fleet.effects).toMatchObject([{ kind: 'answer', outcome: { kind: 'not-owned' } }]);
     expect(fleet.at('a').text('us/k')).toBeUndefined();
   });

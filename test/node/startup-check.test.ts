@@ -72,7 +72,7 @@ class Node {
       profile: lanProfile,
       random: net.random,
       now: net.now,
-      holdMs: 7000,
+      ownerWaitMs: 7000,
       ttlMsOf: (ttl) => Number.parseInt(ttl, 10) * 1000,
       newOrigin: () => `${this.name}${life}${++minted}${'f'.repeat(28)}` as OriginId,
       persist: ({ incarnation, put: kept, remove }) => {

@@ -29,7 +29,7 @@ export const lightAgentFaults: readonly PlantedFault[] = [
   {
     name: 'light agents: serfHealth is not rewritten at an attachment',
     file: attachedNodes,
-    change: ['!isEqual || (isHealth && held.timeline < timeline)', '!isEqual'],
+    change: ['!isEqual || (isHealth && existing.timeline < timeline)', '!isEqual'],
     caughtBy,
   },
   {

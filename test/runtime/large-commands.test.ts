@@ -55,7 +55,7 @@ class Driven {
       incarnation: 0,
       known: [],
       profile: lanProfile,
-      holdMs: 7000,
+      ownerWaitMs: 7000,
       random: () => 0,
       ttlMsOf: () => 0,
       newOrigin: () => originOf('a', 1),

@@ -7,7 +7,7 @@ export class WithoutGroups {
   readonly leaderships: GatewayPort['leaderships'] = () => [];
   readonly serversOf: GatewayPort['serversOf'] = () => undefined;
   readonly fellowServers: GatewayPort['fellowServers'] = () => [];
-  readonly groupWaits: GatewayPort['groupWaits'] = () => ({ callMs: writtenMsMax, holdMs: 0 });
+  readonly groupWaits: GatewayPort['groupWaits'] = () => ({ callMs: writtenMsMax, ownerWaitMs: 0 });
   readonly backlog: GatewayPort['backlog'] = () => ({ messages: 0, bytes: 0 });
 }
 

@@ -59,14 +59,14 @@ class UnexpectedStatus extends CommandFailure {
 const retryMs = 2000;
 
 /**
- * Waits as long as `held` is true of the entries. An answer with status 500 is asked for again, up to `retries` times in
+ * Waits as long as `shouldWait` is true of the entries. An answer with status 500 is asked for again, up to `retries` times in
  * a row: the server may be without a leader for a moment, and the lock is still held then.
  */
 export async function untilLost(
   api: Api,
   key: string,
   options: { readonly recurse: boolean; readonly retries: number; readonly signal: AbortSignal },
-  held: (entries: readonly KvEntry[]) => boolean,
+  shouldWait: (entries: readonly KvEntry[]) => boolean,
 ): Promise<void> {
   const { recurse, retries, signal } = options;
   let index: string | undefined;
@@ -77,7 +77,7 @@ export async function untilLost(
         recurse,
         signal,
       });
-      if (!held(found.entries)) return;
+      if (!shouldWait(found.entries)) return;
       ({ index } = found);
       failures = 0;
     } catch (error) {

@@ -105,12 +105,12 @@ const discovered = z.object({
 
 /** Keys of a server, read when they are first needed, and again for a token that none of them has signed. */
 function remoteKeys(config: MethodConfig, ask: AskJson, fleetMs: () => number): Keys {
-  let held: { readonly set: KeySet; readonly atMs: number } | undefined;
+  let existing: { readonly set: KeySet; readonly atMs: number } | undefined;
   return async (again) => {
-    if (held === undefined || (again && fleetMs() - held.atMs >= keysMsMin)) {
-      held = { set: await readKeys(config, ask), atMs: fleetMs() };
+    if (existing === undefined || (again && fleetMs() - existing.atMs >= keysMsMin)) {
+      existing = { set: await readKeys(config, ask), atMs: fleetMs() };
     }
-    return held.set;
+    return existing.set;
   };
 }
 

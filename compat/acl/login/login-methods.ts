@@ -29,8 +29,8 @@ export class LoginMethods {
   /** The error says what is wrong with the method's configuration. */
   open({ type, config }: Pick<AclAuthMethod, 'type' | 'config'>): Result<LoginMethod, string> {
     const key = `${type} ${config}`;
-    const held = this.#open.get(key);
-    if (held !== undefined) return held;
+    const existing = this.#open.get(key);
+    if (existing !== undefined) return existing;
     const plain = this.#unseal(config);
     if (plain === undefined)
       return err('no server that answers has the key to the Config of this auth method: update the method');

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 /** Consul speaks HTTP/2 on its HTTPS port, where Go's server takes so many requests on one connection. */
 const streamsPerConnection = 250;
 
-interface Held {
+interface OpenConnections {
   plain: number;
   https: number;
 }
@@ -16,7 +16,7 @@ export class ConnectionLimit {
   /** 0: no limit. */
   max: number;
   readonly #filesMax: number;
-  readonly #held = new Map<string, Held>();
+  readonly #open = new Map<string, OpenConnections>();
   #total = 0;
 
   constructor(max: number, filesMax = ownFilesMax()) {
@@ -25,20 +25,20 @@ export class ConnectionLimit {
   }
 
   /** Counts a connection, and returns the function to call at its end. Undefined: the client has too many. */
-  admit(client: string, kind: keyof Held): (() => void) | undefined {
-    const held = this.#held.get(client) ?? { plain: 0, https: 0 };
-    const after = { ...held, [kind]: held[kind] + 1 };
+  admit(client: string, kind: keyof OpenConnections): (() => void) | undefined {
+    const existing = this.#open.get(client) ?? { plain: 0, https: 0 };
+    const after = { ...existing, [kind]: existing[kind] + 1 };
     // A client's watches must not keep its writes out, however few descriptors are left.
     const sharing = kind === 'plain' || 2 * this.#total < this.#filesMax ? streamsPerConnection : 1;
     const counted = after.plain + Math.ceil(after.https / sharing);
     if (this.max > 0 && counted > this.max && client !== '') return undefined;
-    this.#held.set(client, held);
-    held[kind] += 1;
+    this.#open.set(client, existing);
+    existing[kind] += 1;
     this.#total += 1;
     return () => {
-      held[kind] -= 1;
+      existing[kind] -= 1;
       this.#total -= 1;
-      if (held.plain + held.https === 0) this.#held.delete(client);
+      if (existing.plain + existing.https === 0) this.#open.delete(client);
     };
   }
 }

@@ -46,7 +46,7 @@ export interface HttpServerOptions {
   readonly requestLog?: RequestLog;
   readonly requestTimes?: RequestTimes;
   /** Learns how long each request keeps others waiting. */
-  readonly holds?: LoopStalls;
+  readonly stalls?: LoopStalls;
   readonly timeouts?: HttpTimeouts;
   /** Whether plain requests are answered without Node's HTTP server. Default: true. */
   readonly answersPlain?: boolean;
@@ -404,10 +404,10 @@ export class HttpServer {
   }
 
   #timed<T>({ method, url = '' }: HttpRequest, work: () => T): T {
-    const { holds } = this.#options;
-    return holds === undefined
+    const { stalls } = this.#options;
+    return stalls === undefined
       ? work()
-      : holds.during(() => `answering ${method} ${url.split('?')[0]}`, work);
+      : stalls.during(() => `answering ${method} ${url.split('?')[0]}`, work);
   }
 
   #onClientError(error: ClientError, socket: Socket): void {

@@ -43,7 +43,7 @@ export class SentVersions {
   /** Returns the tag of the body, and its encoded difference against the body with the tag `base`. */
   async encode(body: Uint8Array | StoredBody, base: string): Promise<Version> {
     const stored = body instanceof Uint8Array ? undefined : body;
-    stored?.hold();
+    stored?.retain();
     try {
       const from = this.#kept.get(base);
       const tag = await this.#tagOf(body);

@@ -8,7 +8,7 @@ export interface Unsent {
  * answer wakes then finds the others there too: waking it for each of them takes longer than making them.
  */
 export class AnswerBatch {
-  #held: Unsent[] = [];
+  #pending: Unsent[] = [];
   #isDue = false;
 
   /** Call it before a request is served. So what can be answered at once never waits for the commit of this turn's writes. */
@@ -18,8 +18,8 @@ export class AnswerBatch {
     setImmediate(this.#send);
   }
 
-  hold(connection: Unsent): void {
-    this.#held.push(connection);
+  add(connection: Unsent): void {
+    this.#pending.push(connection);
     if (this.#isDue) return;
     // Not a request but a commit or a timer makes these answers.
     this.#isDue = true;
@@ -27,10 +27,10 @@ export class AnswerBatch {
   }
 
   readonly #send = (): void => {
-    const held = this.#held;
-    this.#held = [];
+    const pending = this.#pending;
+    this.#pending = [];
     this.#isDue = false;
-    for (const connection of held) connection.flush();
+    for (const connection of pending) connection.flush();
   };
 }
 

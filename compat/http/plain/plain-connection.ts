@@ -112,7 +112,7 @@ class PlainConnection implements AnswerSink, Unsent {
     if (!this.#socket.writable) return false;
     this.flush();
     this.#unsent = chunks;
-    this.#batch.hold(this);
+    this.#batch.add(this);
     this.#response = undefined;
     this.#isClosing ||= isLast;
     this.#goOn();

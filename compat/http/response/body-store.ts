@@ -86,7 +86,7 @@ export class BodyStore {
       if (bytes <= this.#shortBytesMax) return ok({ body: unpooled(Buffer.concat(waiting.take())) });
       const problem = await problemOf(append().then(() => stored.end()));
       if (problem !== undefined) return err(problem);
-      stored.hold();
+      stored.retain();
       return ok({ body: Buffer.alloc(0), stored });
     } finally {
       stored.release();
@@ -207,7 +207,7 @@ class Body implements StoredBody {
     return this.#gzipped;
   }
 
-  hold(): void {
+  retain(): void {
     this.#users += 1;
   }
 
@@ -224,7 +224,7 @@ class Body implements StoredBody {
   }
 
   async #compress(): Promise<Body> {
-    this.hold();
+    this.retain();
     const body = new Body(this.#store);
     try {
       await pipeline(

@@ -112,8 +112,8 @@ function sendStored(
 ): void {
   if (res instanceof MultiplexedResponse && res.sendDifference(status, headers, stored)) return;
   const pace = paceOf(stored);
-  // It holds its compressed form.
-  stored.hold();
+  // The stored body also keeps its compressed form.
+  stored.retain();
   const sendAs = (body: StoredBody): void => {
     if (res.destroyed || res.headersSent) {
       stored.release();

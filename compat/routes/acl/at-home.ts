@@ -47,8 +47,8 @@ export function writesGlobal(request: ApiRequest, view: ReadView): boolean | und
   if (typeof scope === 'string') return scope === 'global';
   const { accessorId } = scope;
   if (accessorId === undefined) return findAcl(view, 'token', request.token)?.value.local === false;
-  const held = uuidProblem(accessorId) === undefined ? getAcl(view, 'token', accessorId) : undefined;
-  return held && !held.value.local;
+  const existing = uuidProblem(accessorId) === undefined ? getAcl(view, 'token', accessorId) : undefined;
+  return existing && !existing.value.local;
 }
 
 /** Whether a write concerns all datacenters, or the token on which that depends. Without an id it is the caller's own. */

@@ -47,8 +47,8 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   };
   if (!isJsonObject(config)) fields.fail('json: Config is no object');
   if (fields.problem !== undefined) return failure(400, `AuthMethod decoding failed: ${fields.problem}`);
-  const held = getAcl(context.view, 'auth-method', method.name)?.value;
-  if (held !== undefined && held.type !== method.type) {
+  const existing = getAcl(context.view, 'auth-method', method.name)?.value;
+  if (existing !== undefined && existing.type !== method.type) {
     return failure(500, 'the Type field of an Auth Method is immutable');
   }
   const problem = lifeProblem(method) ?? (await contentProblem(method, acl));

@@ -47,11 +47,11 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   }
   const lookup = id === '' ? undefined : lookupProblem(id);
   if (lookup !== undefined) return failure(500, lookup);
-  const held = id === '' ? undefined : getAcl(view, 'binding-rule', id)?.value;
+  const existing = id === '' ? undefined : getAcl(view, 'binding-rule', id)?.value;
   const rule: AclBindingRule = {
     id: canonicalSessionId(id || context.newId()),
     description: fields.string('Description'),
-    authMethod: fields.string('AuthMethod') || (held?.authMethod ?? ''),
+    authMethod: fields.string('AuthMethod') || (existing?.authMethod ?? ''),
     selector: fields.string('Selector'),
     bindType: fields.string('BindType'),
     bindName: fields.string('BindName'),
@@ -79,11 +79,11 @@ async function contentProblem(
   acl: AclPort,
 ): Promise<string | undefined> {
   if (rule.authMethod === '') return 'Invalid Binding Rule: no AuthMethod is set';
-  const held = getAcl(view, 'auth-method', rule.authMethod)?.value;
+  const existing = getAcl(view, 'auth-method', rule.authMethod)?.value;
   // One that was made elsewhere a moment ago is known to the gateway that decides the rule.
-  if (held === undefined) return undefined;
+  if (existing === undefined) return undefined;
   const methods = await acl.loginMethods();
-  const opened = methods.open(held);
+  const opened = methods.open(existing);
   const problem = opened.ok ? methods.ruleProblem(rule, opened.value) : opened.error;
   return problem === undefined ? undefined : `Invalid Binding Rule: ${problem}`;
 }

@@ -157,8 +157,8 @@ function grantsJson(view: ReadView, grants: AclGrants, roles: readonly string[] 
 /** Names are those of now, so a renamed policy shows its new name everywhere. */
 function links(view: ReadView, table: 'policy' | 'role', ids: readonly string[]): readonly JsonObject[] {
   return ids.flatMap((id) => {
-    const held = getAcl(view, table, canonicalSessionId(id));
-    return held === undefined ? [] : { ID: id, Name: held.value.name };
+    const existing = getAcl(view, table, canonicalSessionId(id));
+    return existing === undefined ? [] : { ID: id, Name: existing.value.name };
   });
 }
 

@@ -87,12 +87,12 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   if (!parsed.ok)
     return failure(statusOfRefusal(parsed.error), `ACL rule compilation failed: ${parsed.error}`);
   const secretId = given || context.newId();
-  const held = findAcl(context.view, 'token', secretId)?.value;
-  if (held !== undefined && isNewer(held)) {
+  const existing = findAcl(context.view, 'token', secretId)?.value;
+  if (existing !== undefined && isNewer(existing)) {
     return failure(500, 'Cannot use legacy endpoint to modify a non-legacy token');
   }
-  const order = legacyToken(context, { secretId, name, type, rules, accessorId: held?.accessorId });
-  const refusal = await refusedWrite(acl, { ...order, isNew: held === undefined });
+  const order = legacyToken(context, { secretId, name, type, rules, accessorId: existing?.accessorId });
+  const refusal = await refusedWrite(acl, { ...order, isNew: existing === undefined });
   return refusal ?? json({ ID: secretId }, query.has('pretty'));
 }
 
@@ -131,12 +131,12 @@ function legacyToken(
 
 async function cloneRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { rest: secret, query } = request;
-  const held = findAcl(context.view, 'token', secret);
-  const type = held?.value.legacyType ?? '';
+  const existing = findAcl(context.view, 'token', secret);
+  const type = existing?.value.legacyType ?? '';
   // Of the token that was read.
   const headers = freshHeaders(context.view.tableIndex(Kind.acl));
-  if (held === undefined || type === '') return { ...failure(403, 'Permission denied'), headers };
-  const { description: name, legacyRules: rules } = held.value;
+  if (existing === undefined || type === '') return { ...failure(403, 'Permission denied'), headers };
+  const { description: name, legacyRules: rules } = existing.value;
   const secretId = context.newId();
   const refusal = await refusedWrite(
     acl,
@@ -148,9 +148,9 @@ async function cloneRoute(request: ApiRequest, context: RouteContext, acl: AclPo
 async function destroyRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {
   const { rest: secret, query } = request;
   if (secret === anonymousSecret) return failure(403, 'Permission denied: Cannot delete anonymous token');
-  const held = findAcl(context.view, 'token', secret)?.value;
-  if (held === undefined) return json(true, query.has('pretty'));
-  return removing(request, context, acl, { table: 'token', id: held.accessorId });
+  const existing = findAcl(context.view, 'token', secret)?.value;
+  if (existing === undefined) return json(true, query.has('pretty'));
+  return removing(request, context, acl, { table: 'token', id: existing.accessorId });
 }
 
 function translated(rules: string): Reply {
@@ -172,8 +172,8 @@ function translateRoute({ body }: ApiRequest): RouteResult {
 function translateTokenRoute({ rest: id }: ApiRequest, { view }: RouteContext): RouteResult {
   const problem = uuidProblem(id);
   if (problem !== undefined) return failedRead(500, `failed acl token lookup: index error: ${problem}`);
-  const held = getAcl(view, 'token', id)?.value;
-  return held === undefined ? failure(403, 'ACL not found') : translated(held.legacyRules);
+  const existing = getAcl(view, 'token', id)?.value;
+  return existing === undefined ? failure(403, 'ACL not found') : translated(existing.legacyRules);
 }
 
 const write = {

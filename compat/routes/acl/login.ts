@@ -127,8 +127,8 @@ function grantsOf(
   const of = (type: Bound['type']): readonly Bound[] => bound.filter((each) => each.type === type);
   const existing = (table: 'role' | 'policy'): readonly AclLink[] =>
     of(table).flatMap(({ name }) => {
-      const held = findAcl(view, table, name);
-      return held === undefined ? [] : [{ id: held.value.id, name: '' }];
+      const linked = findAcl(view, table, name);
+      return linked === undefined ? [] : [{ id: linked.value.id, name: '' }];
     });
   const grants = {
     roles: existing('role'),
@@ -153,10 +153,10 @@ async function logoutRoute(request: ApiRequest, context: RouteContext, acl: AclP
   if (secret === '') return failure(401, 'Supplied token does not exist');
   const isUnknown = findAcl(view, 'token', secret) === undefined && !wasTokenDeleted(view, secret);
   const problem = isUnknown ? await acl.catchUp() : undefined;
-  const held = findAcl(view, 'token', secret)?.value;
-  if (held === undefined) return missing(problem, failure(403, 'ACL not found'));
-  if (held.authMethod === '') return failure(403, "Permission denied: token wasn't created via login");
-  return removing(request, context, acl, { table: 'token', id: held.accessorId });
+  const existing = findAcl(view, 'token', secret)?.value;
+  if (existing === undefined) return missing(problem, failure(403, 'ACL not found'));
+  if (existing.authMethod === '') return failure(403, "Permission denied: token wasn't created via login");
+  return removing(request, context, acl, { table: 'token', id: existing.accessorId });
 }
 
 const open = { guard: needsAclOn, ignoresToken: true, common: 'dc', state: 'same' } as const;

@@ -81,12 +81,12 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
     : json(policyJson(made), query.has('pretty'));
 }
 
-function contentProblem({ id, name, rules }: AclPolicy, heldName: string | undefined): Reply | undefined {
+function contentProblem({ id, name, rules }: AclPolicy, storedName: string | undefined): Reply | undefined {
   if (name === '') return failure(500, 'Invalid Policy: no Name is set');
   const invalid = (why: string): Reply => failure(500, `Invalid Policy: invalid Name. ${why}`);
   if (name.length > 128) return invalid('Length must be greater than 0 and less than 128');
   // A policy that has such a name in the data of an old release can still be updated.
-  if (name !== heldName && /^(?:builtin)?\//.test(name))
+  if (name !== storedName && /^(?:builtin)?\//.test(name))
     return invalid("Names cannot be prefixed with '/' or 'builtin/'");
   if (!/^[\w-]+\/?[\w-]*$/.test(name)) {
     return invalid("Only alphanumeric characters, a single '/', '-' and '_' are allowed");

@@ -171,22 +171,23 @@ function templatesRoute({ query }: ApiRequest): RouteResult {
 
 function templateRoute({ rest: name, query }: ApiRequest): RouteResult {
   if (name === '') return failure(400, 'Missing templated policy Name');
-  const held = templates.get(name);
-  if (held === undefined) return failure(400, `Invalid templated policy Name: ${name}`);
-  return json(templateJson(name, held), query.has('pretty'));
+  const existing = templates.get(name);
+  if (existing === undefined) return failure(400, `Invalid templated policy Name: ${name}`);
+  return json(templateJson(name, existing), query.has('pretty'));
 }
 
 /** POST /v1/acl/templated-policy/preview/:name — the policy that a template makes of a name. */
 function previewRoute({ rest: template, body, query }: ApiRequest): RouteResult {
-  const held = templates.get(template);
-  if (held === undefined) return failure(400, `templated policy ${JSON.stringify(template)} does not exist`);
+  const existing = templates.get(template);
+  if (existing === undefined)
+    return failure(400, `templated policy ${JSON.stringify(template)} does not exist`);
   const decoded = body.length === 0 ? undefined : decodeAclBody(body, aclBodies.preview);
   if (decoded?.ok === false) return decoded.error;
   const name = decoded?.value.string('Name') ?? '';
   const problem = templateProblem(template, name);
   if (problem !== undefined) return failure(400, problem);
   const description = `synthetic policy generated from templated policy: ${template}`;
-  const policy = { description, rules: held.rules(name), datacenters: [] };
+  const policy = { description, rules: existing.rules(name), datacenters: [] };
   return json(syntheticPolicyJson(policy), query.has('pretty'));
 }
 

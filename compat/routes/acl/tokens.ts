@@ -243,27 +243,27 @@ async function clone(
   if (uuidProblem(id) !== undefined) return failure(500, `failed acl token lookup: ${uuidProblem(id)}`);
   const problem = getAcl(context.view, 'token', id) === undefined ? await acl.catchUp() : undefined;
   if (problem !== undefined) return failure(500, `No cluster leader: ${problem}`);
-  const held = getAcl(context.view, 'token', id)?.value;
-  if (held === undefined || isOver(context.view, held, context.fleetMs())) {
+  const existing = getAcl(context.view, 'token', id)?.value;
+  if (existing === undefined || isOver(context.view, existing, context.fleetMs())) {
     return failure(404, 'Requested token does not exist: ACL not found');
   }
-  if (held.authMethod !== '') return failure(500, 'Cannot clone a token created from an auth method');
-  if (held.legacyRules !== '') return failure(500, 'Cannot clone a legacy ACL with this endpoint');
+  if (existing.authMethod !== '') return failure(500, 'Cannot clone a token created from an auth method');
+  if (existing.legacyRules !== '') return failure(500, 'Cannot clone a legacy ACL with this endpoint');
   const link = (each: string): { id: string; name: string } => ({ id: each, name: '' });
   const now = context.fleetMs();
-  const { givenId: _, ...copied } = held;
+  const { givenId: _, ...copied } = existing;
   return store({ query }, context, acl, {
     kind: 'acl-token-put',
     isNew: true,
     token: {
       ...copied,
       ...tokenNameOf(decoded.value.string('Name')),
-      policies: held.policies.map(link),
-      roles: held.roles.map(link),
+      policies: existing.policies.map(link),
+      roles: existing.roles.map(link),
       accessorId: context.newId(),
       secretId: context.newId(),
       createTime: goTimeMs(now),
-      description: decoded.value.string('Description') || held.description,
+      description: decoded.value.string('Description') || existing.description,
     },
   });
 }

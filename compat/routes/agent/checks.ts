@@ -7,7 +7,7 @@ import { decodeJsonBody } from '../../wire/json-body.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { agentCheckRow, jsonReply, mapJson } from './json.ts';
 import { laterOutcome, ofThisAgent } from './common.ts';
-import { lacksForCheck, lacksForHeldCheck, ownTokenOf } from './rights.ts';
+import { lacksForCheck, lacksForStoredCheck, ownTokenOf } from './rights.ts';
 import type { AgentRouteContext } from '../context.ts';
 import { Visible } from '../../acl/rights.ts';
 import type { AgentHandler, AgentRoute } from '../route.ts';
@@ -36,21 +36,22 @@ function registerCheck(request: ApiRequest, context: AgentRouteContext): RouteRe
   const admitted = validateCheckBody(body.value, 'api', { remoteScripts: local.remoteScripts });
   if (!admitted.ok) return failure(admitted.error.status, admitted.error.body);
   const { serviceId, checkId } = admitted.value.check;
-  const refusal = lacksForCheck(request, context, serviceId) ?? lacksForHeldCheck(request, context, checkId);
+  const refusal =
+    lacksForCheck(request, context, serviceId) ?? lacksForStoredCheck(request, context, checkId);
   return refusal ?? laterOutcome(local.registerCheck(admitted.value, ownTokenOf(request, context.acl)));
 }
 
 /** PUT /v1/agent/check/deregister/:id */
 function deregisterCheck(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { rest: id } = request;
-  return lacksForHeldCheck(request, context, id) ?? laterOutcome(context.agent.local.deregisterCheck(id));
+  return lacksForStoredCheck(request, context, id) ?? laterOutcome(context.agent.local.deregisterCheck(id));
 }
 
 /** PUT /v1/agent/check/{pass,warn,fail}/:id?note=… */
 function beat(status: CheckStatus): AgentHandler {
   return ofThisAgent((request, context) => {
     const { rest: id, query } = request;
-    const refusal = lacksForHeldCheck(request, context, id);
+    const refusal = lacksForStoredCheck(request, context, id);
     return refusal ?? laterOutcome(context.agent.local.updateCheck(id, status, query.get('note')));
   });
 }
@@ -64,7 +65,7 @@ function updateCheck(request: ApiRequest, context: AgentRouteContext): RouteResu
   const output = fields.string('Output');
   if (fields.problem !== undefined) return failure(400, `Request decode failed: ${fields.problem}`);
   if (!isCheckStatus(status)) return failure(400, `Invalid check status: '${status}'`);
-  const refusal = lacksForHeldCheck(request, context, request.rest);
+  const refusal = lacksForStoredCheck(request, context, request.rest);
   return refusal ?? laterOutcome(context.agent.local.updateCheck(request.rest, status, output));
 }
 

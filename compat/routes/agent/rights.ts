@@ -18,8 +18,8 @@ export function lacksForService(
   id: string,
 ): Reply | undefined {
   if (isUnrestricted(caller)) return undefined;
-  const held = withId(agent.local.services(), id);
-  return held && lacks(caller, 'service', 'write', held.service);
+  const existing = withId(agent.local.services(), id);
+  return existing && lacks(caller, 'service', 'write', existing.service);
 }
 
 /** A check takes the right on its service, or on this node where it has none. */
@@ -29,10 +29,10 @@ export function lacksForCheck(request: ApiRequest, context: Agent, serviceId: st
 }
 
 /** The same for the check that has this id now. */
-export function lacksForHeldCheck(request: ApiRequest, context: Agent, id: string): Reply | undefined {
+export function lacksForStoredCheck(request: ApiRequest, context: Agent, id: string): Reply | undefined {
   if (isUnrestricted(request.caller)) return undefined;
-  const held = withId(context.agent.local.checks(), id);
-  return held && lacksForCheck(request, context, held.serviceId);
+  const existing = withId(context.agent.local.checks(), id);
+  return existing && lacksForCheck(request, context, existing.serviceId);
 }
 
 /** A registration needs `write` on the service, on a proxy's destination, and on the service and checks that it replaces. */
@@ -44,7 +44,7 @@ export function lacksForRegistration(
   return (
     lacksWrite(request.caller, servicesOf(service)) ??
     lacksForService(request, context, service.id) ??
-    checks.map(({ checkId }) => lacksForHeldCheck(request, context, checkId)).find(Boolean)
+    checks.map(({ checkId }) => lacksForStoredCheck(request, context, checkId)).find(Boolean)
   );
 }
 

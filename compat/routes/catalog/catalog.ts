@@ -115,9 +115,9 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
     const tagsOf = new Map<string, Set<string>>();
     yield* each(instances, ({ node, service, tags }) => {
       if (!visible.seesInstance(service, node)) return;
-      const held = tagsOf.get(service);
-      if (held === undefined) tagsOf.set(service, new Set(tags));
-      else for (const tag of tags) held.add(tag);
+      const existing = tagsOf.get(service);
+      if (existing === undefined) tagsOf.set(service, new Set(tags));
+      else for (const tag of tags) existing.add(tag);
     });
     yield* enclosed('{}', renderTags(tagsOf));
     return { index, ...visible.headers };

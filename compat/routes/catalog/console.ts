@@ -90,9 +90,9 @@ function servicesRoute(request: ApiRequest, context: RouteContext): RouteResult 
 function* checksByOwner(view: Snapshot): Steps<ReadonlyMap<string, readonly CheckSummary[]>> {
   const byOwner = new Map<string, CheckSummary[]>();
   const add = (check: CheckSummary): void => {
-    const held = byOwner.get(check.owner);
-    if (held === undefined) byOwner.set(check.owner, [check]);
-    else held.push(check);
+    const existing = byOwner.get(check.owner);
+    if (existing === undefined) byOwner.set(check.owner, [check]);
+    else existing.push(check);
   };
   const members = yield* view.project(checkSummaries(Kind.memberHealth));
   yield* each(members.values(), add);
@@ -167,7 +167,7 @@ class Summary {
 
   toJson(datacenter: string): object {
     const count = (status: string): number =>
-      [...this.#checks.values()].filter((held) => held === status).length;
+      [...this.#checks.values()].filter((existing) => existing === status).length;
     return {
       Name: this.name,
       Datacenter: datacenter,

@@ -39,8 +39,8 @@ function datacentersRoute(request: ApiRequest, { view, gateway, agent }: RouteCo
     .map(({ facts }) => facts.name)
     .toSorted(compareUtf8);
   const shown = gateways.map((node) => {
-    const held = coordinateSet(view, node).get('') ?? coordinateOrigin;
-    return renderCoordinate(node, { ...held, node, segment: '' });
+    const existing = coordinateSet(view, node).get('') ?? coordinateOrigin;
+    return renderCoordinate(node, { ...existing, node, segment: '' });
   });
   const rows = knownDatacenters(gateway.datacenter, agent.fleet).map((name) => {
     const coordinates = name === gateway.datacenter ? shown.join(',') : '';
@@ -96,8 +96,8 @@ function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const wanted = inSegment(query);
   // As in Consul, this 404 has no index, except for blocking queries and those with `?dc=`.
   const isPlain = !query.has('index') && !query.has('dc');
-  const isHeld = (row: Row): boolean => row.value !== null && wanted(coordinateValue(row));
-  if (isPlain && ![...coordinatesOfNode(context.view, node)].some(isHeld)) return failure(404, '');
+  const isWanted = (row: Row): boolean => row.value !== null && wanted(coordinateValue(row));
+  if (isPlain && ![...coordinatesOfNode(context.view, node)].some(isWanted)) return failure(404, '');
   return {
     kind: 'read',
     key: `coordinate:${pretty}:${JSON.stringify([node, segmentKey(query)])}`,

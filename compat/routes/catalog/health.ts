@@ -211,7 +211,8 @@ function renderInstance(
   if (!matchesTags(selection, value.tags) || !matchesMeta(selection, node.value.meta)) return undefined;
   const rows = [node.row, ...checks.map((check) => check.row)];
   const last = lastRendered.get(row);
-  if (last?.rows.length === rows.length && last.rows.every((held, nth) => held === rows[nth])) return last;
+  if (last?.rows.length === rows.length && last.rows.every((existing, nth) => existing === rows[nth]))
+    return last;
   const shown = checks.map((check) => renderCheck(check.value, check.row)).join(',');
   const rendered = {
     rows,

@@ -31,15 +31,18 @@ export function writtenByNode(view: ReadView, { node, id }: NodeValue): readonly
 
 /** The service, the destination of a proxy, and the service that has its id now. */
 export function writtenByService(view: ReadView, service: ServiceValue): readonly Written[] {
-  return [...servicesOf(service), ...heldService(view, service.node, service.id)];
+  return [...servicesOf(service), ...storedService(view, service.node, service.id)];
 }
 
 /** The node or stored service that a check is for, and the owner of the check that has its id now. */
 export function writtenByCheck(view: ReadView, { node, serviceId, checkId }: CheckValue): readonly Written[] {
   // Whoever may write the node may remove any check on it.
   if (serviceId === '') return [['node', node]];
-  const held = getCheck(view, node, checkId);
-  return [...heldService(view, node, serviceId), ...(held === undefined ? [] : [ownerOf(checkValue(held))])];
+  const existing = getCheck(view, node, checkId);
+  return [
+    ...storedService(view, node, serviceId),
+    ...(existing === undefined ? [] : [ownerOf(checkValue(existing))]),
+  ];
 }
 
 /** A check belongs to a service only if it has the service's id, whatever service name it carries. */
@@ -75,8 +78,10 @@ export function deregisterRefusal(
   const refusal = lacks(caller, 'node', 'write', node);
   if (refusal === undefined || (serviceId === '' && checkId === '')) return refusal;
   if (serviceId !== '') {
-    const held = heldService(view, node, serviceId);
-    return held.length === 0 ? failure(500, `Unknown service ID '${serviceId}'`) : lacksWrite(caller, held);
+    const existing = storedService(view, node, serviceId);
+    return existing.length === 0
+      ? failure(500, `Unknown service ID '${serviceId}'`)
+      : lacksWrite(caller, existing);
   }
   const check = getCheck(view, node, checkId);
   if (check === undefined) return failure(500, `Unknown check ID '${checkId}'`);
@@ -84,12 +89,12 @@ export function deregisterRefusal(
 }
 
 function changesNode(view: ReadView, node: NodeValue, skipNodeUpdate: boolean): boolean {
-  const held = getNode(view, node.node);
-  if (held === undefined) return true;
-  return !skipNodeUpdate && Buffer.compare(encodeValue(nodeValue(held)), encodeValue(node)) !== 0;
+  const existing = getNode(view, node.node);
+  if (existing === undefined) return true;
+  return !skipNodeUpdate && Buffer.compare(encodeValue(nodeValue(existing)), encodeValue(node)) !== 0;
 }
 
-function heldService(view: ReadView, node: string, id: string): readonly Written[] {
-  const held = getService(view, node, id);
-  return held === undefined ? [] : [['service', serviceValue(held).service]];
+function storedService(view: ReadView, node: string, id: string): readonly Written[] {
+  const existing = getService(view, node, id);
+  return existing === undefined ? [] : [['service', serviceValue(existing).service]];
 }

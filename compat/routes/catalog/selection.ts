@@ -91,8 +91,8 @@ export function matchesMeta({ nodeMeta }: Pick<Selection, 'nodeMeta'>, meta: Str
 /** Whether an instance has all selected tags. Compared without case. */
 export function matchesTags(selection: Selection, tags: readonly string[]): boolean {
   if (selection.tags.length === 0) return true;
-  const held = new Set(tags.map((tag) => tag.toLowerCase()));
-  return selection.tags.every((tag) => held.has(tag));
+  const present = new Set(tags.map((tag) => tag.toLowerCase()));
+  return selection.tags.every((tag) => present.has(tag));
 }
 
 /** Answers whether a node has the selected metadata, and makes the read depend on it. */

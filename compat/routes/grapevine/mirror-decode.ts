@@ -73,14 +73,14 @@ function decodeFields(
   if (context.gatewayNodes.has(node.toLowerCase())) {
     return err(`node ${JSON.stringify(node)} is a gateway's own`);
   }
-  const held = kind === 'node' ? catalogKey(node) : catalogKey(node, id);
-  if (deleted) return ok({ ...version, key: held, value: null, ix: null, name: key });
+  const expectedKey = kind === 'node' ? catalogKey(node) : catalogKey(node, id);
+  if (deleted) return ok({ ...version, key: expectedKey, value: null, ix: null, name: key });
   const raw = fields.raw('Value');
   if (!isJsonObject(raw)) return err('Value must be an object');
   const entry = decodeEntry(kind, raw, node, id);
   if (!entry.ok) return entry;
   const value = withSourceDigest(kind, entry.value.value, raw, context.digest);
-  return ok({ ...version, key: held, value: encodeValue(value), ix: entry.value.ix });
+  return ok({ ...version, key: expectedKey, value: encodeValue(value), ix: entry.value.ix });
 
   function kvRecord(kvKey: string, record: GoFields): Result<MirrorRecord, string> {
     const bytes = decodeGoBase64(record.string('Value'));

@@ -1,6 +1,6 @@
 // Consul has no counterpart to Grapevine's own endpoints, so no comparison shows when one of them allows too much. Each endpoint
 // therefore declares here what it requires, reveals and changes. docs/permissions.md is generated from this table.
-// test/compat/acl/own-endpoints.test.ts holds a running gateway to it, and fails when an endpoint is missing.
+// test/compat/acl/own-endpoints.test.ts checks a running gateway against it, and fails when an endpoint is missing.
 
 /** A permission on a key, node or service is required for each one that the request names or changes. */
 export type Permission =

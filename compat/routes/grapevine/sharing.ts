@@ -180,11 +180,11 @@ function planOf(
   { feed, cluster, written, extra, differing, isOutdated }: Preview & { readonly feed: Feed },
   makesLocal: boolean,
 ): Plan {
-  const held = followsOf(view).find(({ id }) => id === copyId({ home, feed }));
+  const existing = followsOf(view).find(({ id }) => id === copyId({ home, feed }));
   // Instances that an earlier copy has left are nobody's data.
-  const lacking = feed.of === 'services' && held === undefined ? [] : extra;
+  const lacking = feed.of === 'services' && existing === undefined ? [] : extra;
   // In a running copy, what the home lacks was deleted there a moment ago.
-  const isNew = held?.cluster !== cluster;
+  const isNew = existing?.cluster !== cluster;
   const tokens =
     feed.of === 'acl' && makesLocal && isNew ? lacking.filter((key) => tableOfKey(key) === 'token') : [];
   const named = (keys: readonly string[]): readonly string[] =>

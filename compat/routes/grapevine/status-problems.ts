@@ -129,7 +129,7 @@ export function policyWarnings({ PolicyWarnings = [] }: StatusView, isInvalid: b
   return [...new Set(PolicyWarnings.filter(({ Invalid }) => Invalid === isInvalid).map(({ Text }) => Text))];
 }
 
-/** Who holds the collection of tombstones up, and what ends that. */
+/** Who delays the collection of tombstones, and what ends that. */
 export function tombstoneNotes({
   Tombstones,
   Members,

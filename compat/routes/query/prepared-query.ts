@@ -106,7 +106,7 @@ function updateRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const query = decodeDefinition(body.value, canonicalSessionId(rest));
   refuseForeignService(body.value);
   if (body.value.problem !== undefined) return undecodable(body.value.problem);
-  const refusal = queryRefusal(caller, query, 'write') ?? heldRefusal(request, context);
+  const refusal = queryRefusal(caller, query, 'write') ?? storedQueryRefusal(request, context);
   if (refusal !== undefined) return deferredReply(refusal);
   const problem = definitionProblem(query);
   if (problem !== undefined) {
@@ -123,7 +123,7 @@ function updateRoute(request: ApiRequest, context: RouteContext): RouteResult {
 }
 
 function deleteRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  const refusal = heldRefusal(request, context);
+  const refusal = storedQueryRefusal(request, context);
   if (refusal !== undefined) return deferredReply(refusal);
   return {
     kind: 'write',
@@ -133,7 +133,7 @@ function deleteRoute(request: ApiRequest, context: RouteContext): RouteResult {
 }
 
 /** Why the caller may not change the query of this id, as far as it is known here. */
-function heldRefusal({ rest: id, caller }: ApiRequest, { view }: RouteContext): Reply | undefined {
+function storedQueryRefusal({ rest: id, caller }: ApiRequest, { view }: RouteContext): Reply | undefined {
   const problem = uuidProblem(id);
   if (problem !== undefined) {
     const why = `failed prepared query lookup: index error: ${problem}`;

@@ -57,8 +57,8 @@ function created(outcome: CommandOutcome, id: string, pretty: boolean): Reply {
 function destroyRoute({ rest: id, query, caller }: ApiRequest, { view }: RouteContext): RouteResult {
   if (id === '') return missingSession;
   if (!isSessionId(id)) return deferredReply(json(true, query.has('pretty')));
-  const held = getSession(view, canonicalSessionId(id));
-  const refusal = held && lacks(caller, 'session', 'write', nodeOfRights(held));
+  const existing = getSession(view, canonicalSessionId(id));
+  const refusal = existing && lacks(caller, 'session', 'write', nodeOfRights(existing));
   if (refusal !== undefined) return refusal;
   return {
     kind: 'write',

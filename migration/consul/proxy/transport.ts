@@ -13,7 +13,7 @@ import { framedHeaders, isIdempotent, type UpstreamRequest } from '../../../comp
 import { SentReads } from './sent-reads.ts';
 import { WatchStreams, type WatchResponse } from './watch-streams.ts';
 import { lookup } from '../../../src/io/host/lookup.ts';
-import { RestartHold } from './restart-hold.ts';
+import { RestartWait } from './restart-wait.ts';
 import { requestsMax } from './connection-shares.ts';
 
 /** How long after the end of its wait a blocking query may still be answered. Guess. */
@@ -63,7 +63,7 @@ export class Transport {
   /** By address. Undefined: it is not HTTPS. */
   readonly #streams: Readonly<Record<Watcher, (WatchStreams | undefined)[]>>;
   readonly #openStreams: (watcher: Watcher, target: Target) => WatchStreams | undefined;
-  readonly #hold: RestartHold | undefined;
+  readonly #restartWait: RestartWait | undefined;
   readonly #stopping: AbortSignal;
   /** To be called with the path and query of each request, and the X-Consul-Index of its response. */
   readonly sawIndex: (path: string, header: unknown) => void;
@@ -110,9 +110,9 @@ export class Transport {
       gateway: this.#targets.map((target) => this.#openStreams('gateway', target)),
       clients: this.#targets.map((target) => this.#openStreams('clients', target)),
     };
-    this.#hold =
+    this.#restartWait =
       settings.awaitsRestart &&
-      new RestartHold(gateway.clock, () => this.#readSelf(), settings.awaitsRestart, stopping);
+      new RestartWait(gateway.clock, () => this.#readSelf(), settings.awaitsRestart, stopping);
     this.health = new AddressHealth({
       count: this.#targets.length,
       monoMs: gateway.clock.monoMs,
@@ -156,7 +156,7 @@ export class Transport {
     blocksMs: number,
     signal: AbortSignal,
   ): Promise<WatchResponse> | undefined {
-    if (this.#hold?.over !== undefined) return undefined;
+    if (this.#restartWait?.over !== undefined) return undefined;
     const { basePath } = this.#target(this.health.current);
     const limitMs = blocksMs + blockSlackMs;
     const response = this.streams(watcher)?.send({ path: `${basePath}${path}`, headers, limitMs }, signal);
@@ -175,17 +175,17 @@ export class Transport {
   }
 
   send(request: UpstreamRequest, signal: AbortSignal, staysAtAddress = false): Promise<Sent> {
-    return this.#hold === undefined
+    return this.#restartWait === undefined
       ? this.#inTurn(request, signal, staysAtAddress)
-      : this.#overRestart(this.#hold, request, signal);
+      : this.#overRestart(this.#restartWait, request, signal);
   }
 
-  async #overRestart(hold: RestartHold, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
-    await hold.over;
+  async #overRestart(restartWait: RestartWait, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
+    await restartWait.over;
     const first = await this.#inTurn(request, signal, false);
     if (first.kind === 'response' || !/^ECONN(REFUSED|RESET)$/.test(first.code)) return first;
-    if (!hold.begin() || !(first.unsent || isIdempotent(request))) return first;
-    await hold.over;
+    if (!restartWait.begin() || !(first.unsent || isIdempotent(request))) return first;
+    await restartWait.over;
     const second = await this.#inTurn(request, signal, false);
     return second.kind === 'response' ? second : { ...second, unsent: first.unsent && second.unsent };
   }
@@ -334,7 +334,7 @@ export class Transport {
   }
 
   #answered(at: number): void {
-    this.#hold?.responded();
+    this.#restartWait?.responded();
     this.#answeredMs = this.#gateway.clock.monoMs();
     if (this.#trouble === undefined) return;
     this.#gateway.log.info({ address: this.#targets[at]?.shown }, 'Consul responds again');

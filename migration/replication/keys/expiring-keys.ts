@@ -88,20 +88,20 @@ export class ExpiringKeys {
     reader: ReplicationReader,
     signal: AbortSignal,
   ): Promise<ReadonlySet<string>> {
-    const held = gone.flatMap((key) => {
+    const expiring = gone.flatMap((key) => {
       const row = this.#deps.gateway.view.get(Kind.kv, key);
       const session = this.#holderOf(row);
       return row && session && this.#deletesKeys.get(session) === true ? { row, session } : [];
     });
     const isOpen = (each: HeldKey): boolean => !provesEnd(this.#list, each);
-    while (this.#listing.has(reader) && held.some(isOpen)) await this.#listing.get(reader);
-    const open = new Set(held.filter(isOpen));
+    while (this.#listing.has(reader) && expiring.some(isOpen)) await this.#listing.get(reader);
+    const open = new Set(expiring.filter(isOpen));
     const reads = await this.#readAlive(
       [...new Set([...open].map(({ session }) => session))],
       reader,
       signal,
     );
-    const ended = held.filter((each) => !open.has(each) || provesEnd(reads.get(each.session), each));
+    const ended = expiring.filter((each) => !open.has(each) || provesEnd(reads.get(each.session), each));
     return new Set(ended.map(({ row }) => row.key));
   }
 

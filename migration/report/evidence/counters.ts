@@ -22,15 +22,15 @@ export function zeroOf<Schema extends z.ZodObject>({ shape }: Schema): z.infer<S
 export function addCounters<T extends object>(into: T, more: T): T {
   const sum = into as Record<string, unknown>;
   for (const [name, value] of Object.entries(more) as [string, unknown][]) {
-    const held = sum[name];
+    const existing = sum[name];
     if (typeof value === 'string' || labels.has(name)) continue;
     if (typeof value === 'number')
-      sum[name] = maxima.has(name) ? Math.max(Number(held), value) : Number(held ?? 0) + value;
+      sum[name] = maxima.has(name) ? Math.max(Number(existing), value) : Number(existing ?? 0) + value;
     else if (name === 'clusters')
-      (held as object[]).push(...(value as object[]).map((each) => ({ ...each })));
-    else if (name === 'keys') for (const hash of value as number[]) addHash(held as number[], hash);
-    else if ('buckets' in (value as object)) addHistogram(held as Histogram, value as Histogram);
-    else addCounters(held as object, value as object);
+      (existing as object[]).push(...(value as object[]).map((each) => ({ ...each })));
+    else if (name === 'keys') for (const hash of value as number[]) addHash(existing as number[], hash);
+    else if ('buckets' in (value as object)) addHistogram(existing as Histogram, value as Histogram);
+    else addCounters(existing as object, value as object);
   }
   return into;
 }

@@ -52,7 +52,7 @@ export class Rows {
 
   cell(at: CellKey): EvidenceCell {
     const { of, phase, endpoint } = at;
-    return heldOrNew(this.#cells, cellsMax, at, cellId, (prefix) => ({
+    return existingOrNew(this.#cells, cellsMax, at, cellId, (prefix) => ({
       of,
       prefix,
       phase,
@@ -63,7 +63,7 @@ export class Rows {
 
   scope(at: ScopeKey): ScopeEvidence {
     const { of, phase } = at;
-    return heldOrNew(this.#scopes, scopesMax, at, scopeId, (prefix) => ({
+    return existingOrNew(this.#scopes, scopesMax, at, scopeId, (prefix) => ({
       of,
       prefix,
       phase,
@@ -84,7 +84,7 @@ export function trimClusters(cell: EvidenceCell): void {
   }
 }
 
-function heldOrNew<K extends ScopeKey, T>(
+function existingOrNew<K extends ScopeKey, T>(
   all: Map<string, T>,
   max: number,
   key: K,

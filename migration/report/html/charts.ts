@@ -110,20 +110,20 @@ export function cdfPlot(
   xLabel: string,
   all: readonly { readonly name: string; readonly look: number; readonly histogram: ReportHistogram }[],
 ): Markup {
-  const held = all.filter((each) => each.histogram.count > 0);
-  if (held.length === 0) return html`<p class="nothing">Nothing was measured.</p>`;
-  if (held.every(({ histogram }) => histogram.zero === histogram.count)) {
+  const filled = all.filter((each) => each.histogram.count > 0);
+  if (filled.length === 0) return html`<p class="nothing">Nothing was measured.</p>`;
+  if (filled.every(({ histogram }) => histogram.zero === histogram.count)) {
     return html`<p class="nothing">
-      All ${count(held.reduce((sum, each) => sum + each.histogram.count, 0))} were 0 ms.
+      All ${count(filled.reduce((sum, each) => sum + each.histogram.count, 0))} were 0 ms.
     </p>`;
   }
   const frame = half;
-  const values = held
+  const values = filled
     .flatMap(({ histogram }) => histogram.buckets.map(([bucket]) => middleOf(bucket)))
     .filter((ms) => ms < greatestValue / 2);
   const low = 10 ** Math.floor(Math.log10(Math.max(0.1, Math.min(1, ...values))));
   const high = Math.max(low * 10, ...values);
-  const nines = Math.min(6, Math.max(2, ...held.map(({ histogram }) => Math.log10(histogram.count))));
+  const nines = Math.min(6, Math.max(2, ...filled.map(({ histogram }) => Math.log10(histogram.count))));
   const x = scaleLog([low, high], [frame.left, frame.width - frame.right]).clamp(true);
   const y = scaleLinear([0, nines], [frame.height - frame.bottom, frame.top]).clamp(true);
   const yOf = (p: number): number => y(p >= 1 ? nines : Math.min(nines, -Math.log10(1 - p)));
@@ -140,7 +140,7 @@ export function cdfPlot(
   return html`${svg(
     frame,
     title,
-    held.map(({ name, histogram }) => `${name}: ${plural(histogram.count, 'value')}`).join('; '),
+    filled.map(({ name, histogram }) => `${name}: ${plural(histogram.count, 'value')}`).join('; '),
     [
       axisX(
         frame,
@@ -152,10 +152,10 @@ export function cdfPlot(
         ticks.map(([p, text]) => [yOf(p), text] as const),
         'share that is at most so long',
       ),
-      ...held.map(
+      ...filled.map(
         ({ histogram, look }) =>
           html`<path class="line look-${look}" d="${draw(cumulative(histogram, low)) ?? ''}" />`,
       ),
     ],
-  )}${legend(held.map(({ name, look, histogram }) => ({ name: `${name} (n ${shortCount(histogram.count)})`, look })))}`;
+  )}${legend(filled.map(({ name, look, histogram }) => ({ name: `${name} (n ${shortCount(histogram.count)})`, look })))}`;
 }

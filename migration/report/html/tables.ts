@@ -105,8 +105,8 @@ export function kindColumns<T extends CountedRow>(rows: readonly T[]): readonly 
   );
   const stayed = (row: T, kind: string): number => row.byKind[kind] ?? 0;
   const cleared = (row: T, kind: string): number => row.transientByKind?.[kind] ?? 0;
-  const held = [...kinds].filter((kind) => rows.some((row) => stayed(row, kind) + cleared(row, kind) > 0));
-  return held.map((kind) => ({
+  const present = [...kinds].filter((kind) => rows.some((row) => stayed(row, kind) + cleared(row, kind) > 0));
+  return present.map((kind) => ({
     head: kind,
     isNumber: true,
     heat: (row) => heatOf(stayed(row, kind) + cleared(row, kind) / 10, row.compared),

@@ -29,8 +29,9 @@ export class DnsCauses {
 
   note({ host, service = '' }: Asker, outcome: string, detail: Detail): void {
     // A deleted service or a typing error must not explain the loss of another name.
-    const held = this.of(host, outcome)?.detail;
-    if ((detail === 'deleted' || detail === 'never') && (held === 'hidden' || held === 'vanished')) return;
+    const existing = this.of(host, outcome)?.detail;
+    if ((detail === 'deleted' || detail === 'never') && (existing === 'hidden' || existing === 'vanished'))
+      return;
     const name = copyOf(service.slice(0, nameLengthMax));
     const cause = {
       detail,

@@ -86,9 +86,9 @@ export function isTiming(outcome: string): boolean {
 const keysMax = 48;
 
 export function addCount(into: Counts, key: string, count: number): void {
-  const held = into[key];
-  if (held !== undefined) {
-    into[key] = held + count;
+  const existing = into[key];
+  if (existing !== undefined) {
+    into[key] = existing + count;
     return;
   }
   const cut = key.indexOf(':', key.indexOf(':') + 1);

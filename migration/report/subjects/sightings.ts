@@ -25,20 +25,20 @@ export class Sightings {
     exampleOf: () => Example,
   ): void {
     const name = `${id} ${key}`;
-    const held = this.#all.get(name);
+    const existing = this.#all.get(name);
     const before = requests - count;
-    if (held !== undefined && before - held.to <= gapMax) {
-      held.hits += count;
-      held.to = requests;
+    if (existing !== undefined && before - existing.to <= gapMax) {
+      existing.hits += count;
+      existing.to = requests;
       // An example costs more than a count.
-      if (held.lastMs !== atMs) Object.assign(held, exampleOf(), { lastMs: atMs });
+      if (existing.lastMs !== atMs) Object.assign(existing, exampleOf(), { lastMs: atMs });
       return;
     }
-    if (held === undefined && this.#all.size >= sightingsMax) this.#makeRoom();
+    if (existing === undefined && this.#all.size >= sightingsMax) this.#makeRoom();
     const earlier = {
-      firstMs: held?.firstMs ?? atMs,
-      earlierHits: (held?.earlierHits ?? 0) + (held?.hits ?? 0),
-      longest: Math.max(held?.longest ?? 0, held?.hits ?? 0),
+      firstMs: existing?.firstMs ?? atMs,
+      earlierHits: (existing?.earlierHits ?? 0) + (existing?.hits ?? 0),
+      longest: Math.max(existing?.longest ?? 0, existing?.hits ?? 0),
     };
     this.#all.set(name, {
       id,

@@ -173,8 +173,8 @@ function hasBegun(before: Share, each: Case): boolean {
 }
 
 /**
- * A subject without a first window is held against those that it continues: a new host against its token, and a new token against
- * its host. Errors are also held against the fleet's.
+ * A subject without a first window is compared with those that it continues: a new host against its token, and a new token against
+ * its host. Errors are also compared with the fleet's.
  */
 function arrivesWith(each: Case): boolean {
   const { now, kind, outcome, windows } = each;

@@ -246,8 +246,11 @@ export class SourceEntries {
   async #withdraw({ name, services }: WantedNode, found: NodeReading): Promise<void> {
     if (!found.checks.has(gatewayHealthCheck)) return;
     for (const [id, service] of found.checks.has('serfHealth') ? [] : services) {
-      const held = found.services.get(id);
-      if (held && mirrorDigest.catalog('service', held.raw) === mirrorDigest.catalog('service', service))
+      const existing = found.services.get(id);
+      if (
+        existing &&
+        mirrorDigest.catalog('service', existing.raw) === mirrorDigest.catalog('service', service)
+      )
         await this.#deregister(name, 'service', id);
     }
     await this.#deregister(name, 'check', gatewayHealthCheck);

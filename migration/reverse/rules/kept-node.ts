@@ -82,13 +82,13 @@ export function keptWrite(wanted: WantedNode, found: NodeReading): KeptWrite {
     ModifyIndex: _modified,
     Interval: _interval,
     Timeout: _timeout,
-    ...held
+    ...existing
   } = member;
-  let serfHealth: JsonObject = held;
+  let serfHealth: JsonObject = existing;
   // Only this check ends the sessions that depend on the host.
-  if (!isAlive && !isFailed) serfHealth = { ...held, Status: 'critical', Output: deadOutput };
+  if (!isAlive && !isFailed) serfHealth = { ...existing, Status: 'critical', Output: deadOutput };
   if (isAlive && isOwnVerdict)
-    serfHealth = { ...held, Status: 'passing', Output: 'Agent alive and reachable' };
+    serfHealth = { ...existing, Status: 'passing', Output: 'Agent alive and reachable' };
   return {
     wanted: {
       ...wanted,
@@ -102,9 +102,9 @@ export function keptWrite(wanted: WantedNode, found: NodeReading): KeptWrite {
 /** The version stays that of the member, so the swap changes no template that shows a node's metadata. */
 function withConsulVersion(
   own: JsonObject[string] | undefined,
-  held: JsonObject[string] | undefined,
+  existing: JsonObject[string] | undefined,
 ): JsonObject {
   const { 'consul-version': _, ...meta } = isJsonObject(own) ? own : {};
-  const version = isJsonObject(held) ? held['consul-version'] : undefined;
+  const version = isJsonObject(existing) ? existing['consul-version'] : undefined;
   return version === undefined ? meta : { ...meta, 'consul-version': version };
 }

@@ -97,20 +97,20 @@ export class Keyring {
   use(base64: string): KeyringOutcome {
     const parsed = parseKey(base64);
     if (!parsed.ok) return parsed;
-    const held = this.#find(parsed.value);
-    if (held === undefined) return err('Requested key is not in the keyring');
-    if (held === this.primary) return done;
-    return this.#change([held, ...this.#keys.filter((key) => key !== held)]);
+    const existing = this.#find(parsed.value);
+    if (existing === undefined) return err('Requested key is not in the keyring');
+    if (existing === this.primary) return done;
+    return this.#change([existing, ...this.#keys.filter((key) => key !== existing)]);
   }
 
   /** Removes a key. As in Consul, it is no error when it is not there. */
   remove(base64: string): KeyringOutcome {
     const parsed = parseKey(base64);
     if (!parsed.ok) return parsed;
-    const held = this.#find(parsed.value);
-    if (held === undefined) return done;
-    if (held === this.primary) return err('Removing the primary key is not allowed');
-    return this.#change(this.#keys.filter((key) => key !== held));
+    const existing = this.#find(parsed.value);
+    if (existing === undefined) return done;
+    if (existing === this.primary) return err('Removing the primary key is not allowed');
+    return this.#change(this.#keys.filter((key) => key !== existing));
   }
 
   #find(wanted: RingKey): RingKey | undefined {

@@ -188,8 +188,8 @@ export class Streams {
 
   #peer(to: Endpoint, bulk: boolean): Peer {
     const key = peerKey(to, bulk);
-    const held = this.#peers.get(key);
-    if (held !== undefined) return held;
+    const existing = this.#peers.get(key);
+    if (existing !== undefined) return existing;
     const peer: Peer = {
       to,
       bulk,

@@ -52,8 +52,8 @@ function nodeIdOf(
   if (dataDir === undefined) return configured ?? randomUUID();
   const file = join(dataDir, 'node-id');
   if (configured === undefined && existsSync(file)) {
-    const held = readFileSync(file, 'utf8').trim().toLowerCase();
-    if (uuid.test(held)) return held;
+    const existing = readFileSync(file, 'utf8').trim().toLowerCase();
+    if (uuid.test(existing)) return existing;
     throw new UnusableDatabaseError(
       `${file} does not hold a UUID: put the node's id back, or remove the file to take the id that the database remembers`,
     );
@@ -70,8 +70,8 @@ function readIfThere(file: string): string | undefined {
 
 /** The id of this database's own log, created with the database. */
 export function loadOrigin(store: Store): OriginId {
-  const held = store.getMeta('origin');
-  if (held !== undefined && isOriginId(held)) return held;
+  const existing = store.getMeta('origin');
+  if (existing !== undefined && isOriginId(existing)) return existing;
   const minted = randomBytes(16).toString('hex') as OriginId;
   store.transact(() => store.setMeta('origin', minted));
   return minted;
@@ -82,14 +82,14 @@ export function loadOrigin(store: Store): OriginId {
  * @throws UnusableDatabaseError when it holds the state of another one
  */
 export function checkDatacenter(store: Store, datacenter: string): void {
-  const held = store.getMeta('datacenter');
-  if (held === undefined) {
+  const existing = store.getMeta('datacenter');
+  if (existing === undefined) {
     store.transact(() => store.setMeta('datacenter', datacenter));
     return;
   }
-  if (held === datacenter) return;
+  if (existing === datacenter) return;
   throw new UnusableDatabaseError(
-    `the data directory holds datacenter ${JSON.stringify(held)}, the configuration says ${JSON.stringify(datacenter)}: ` +
+    `the data directory holds datacenter ${JSON.stringify(existing)}, the configuration says ${JSON.stringify(datacenter)}: ` +
       'set datacenter back, or choose another data_dir',
   );
 }

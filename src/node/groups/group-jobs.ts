@@ -130,7 +130,7 @@ class TreeDeletion implements Job {
     for (const prefix of this.#left.prefixes) {
       for (const row of rowsInPages(scope.view, Kind.kv, this.#left.from || prefix, prefixEnd(prefix))) {
         // A zone may have been taken over since the job began.
-        if (!kept.has(row.key) && scope.mayWrite(Kind.kv, row.key)) scope.deleteHeld(row);
+        if (!kept.has(row.key) && scope.mayWrite(Kind.kv, row.key)) scope.deleteStored(row);
         if (!isComplete()) continue;
         this.#left = { ...this.#left, from: `${row.key}\0` };
         return false;

@@ -23,7 +23,7 @@ import type { LogPosition } from '../requests/rpc-messages.ts';
 export interface SeatContext extends Pick<GroupPort, 'isReady' | 'mayLead' | 'prefers' | 'lostSlot'> {
   readonly replica: Replica;
   readonly replication: Replication;
-  readonly holdMs: number;
+  readonly ownerWaitMs: number;
   /** See `GroupOptions`. */
   readonly multiplier: number;
   readonly random: () => number;
@@ -134,12 +134,12 @@ export class GroupSeat {
   }
 
   #beginServing(inherited: Slot): void {
-    const { replica, holdMs, now, member, leadershipChanged } = this.#context;
+    const { replica, ownerWaitMs, now, member, leadershipChanged } = this.#context;
     this.leadership = new Leadership({
       group: this.group,
       writer: replica.groupWriter(this.group.id, now()),
       inherited,
-      holdMs,
+      ownerWaitMs,
       nodeId: replica.nodeId,
       writeLocally: (work) => replica.writeLocally(now(), work),
       nameOf: (nodeId) => member(nodeId)?.facts.name,

@@ -33,7 +33,7 @@ export interface FellowServer {
 }
 
 export interface GroupsOptions
-  extends SeatUpkeepOptions, Pick<SeatContext, 'replication' | 'holdMs' | 'random' | 'now'> {
+  extends SeatUpkeepOptions, Pick<SeatContext, 'replication' | 'ownerWaitMs' | 'random' | 'now'> {
   /** Whether the database can be trusted to vote: it is complete, and has not proved to be a restored backup. */
   readonly isReady: () => boolean;
   /** Until the startup check is over the server votes, but does not lead: the group's zones may have been taken over. */

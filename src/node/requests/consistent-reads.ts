@@ -40,7 +40,7 @@ export interface ConsistentReadsOptions {
   /** Whether a zone's grant of that term, or a later one, is here with everything that the owners before had logged. */
   readonly hasZone: (prefix: string, term: number) => boolean;
   readonly send: (to: Endpoint, message: RpcMessage) => void;
-  readonly holdMs: number;
+  readonly ownerWaitMs: number;
   /** Above the ids of earlier runs of this gateway, to which replies may still come. */
   readonly firstId: number;
 }
@@ -132,7 +132,7 @@ export class ConsistentReads {
     purpose: Purpose = {},
   ): void {
     this.#nowMs = now.monoMs;
-    const dueMs = now.monoMs + this.#options.holdMs;
+    const dueMs = now.monoMs + this.#options.ownerWaitMs;
     this.#startRound({ zones, dueMs, done, purpose, retries: 0, isDone: false });
   }
 

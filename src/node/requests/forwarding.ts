@@ -153,8 +153,8 @@ export class Forwarding {
 
   /** Takes a command that this gateway may not decide, or not yet. */
   #forward(token: number, command: Command, refusal: NotOwned, now: Instant): void {
-    const { nodeId, answer, holdMs, view, owner } = this.#options;
-    const dueMs = now.monoMs + holdMs;
+    const { nodeId, answer, ownerWaitMs, view, owner } = this.#options;
+    const dueMs = now.monoMs + ownerWaitMs;
     if (refusal.owner === '') return answer(token, refusal);
     if (isForwardable(command)) {
       const problem = refusal.owner === nodeId ? undefined : sizeProblem(command);
@@ -258,7 +258,7 @@ export class Forwarding {
       this.counts.expired += 1;
       const reason =
         attempts?.inDoubt === 0
-          ? `${this.#name(to)} has had no leader for ${this.#options.holdMs / 1000} s, and has not taken the write`
+          ? `${this.#name(to)} has had no leader for ${this.#options.ownerWaitMs / 1000} s, and has not taken the write`
           : `${this.#name(to)} did not answer in time; whether it took the write is not known`;
       this.#options.answer(pending.token, { ...pending.refusal, reason });
     }
@@ -276,14 +276,15 @@ export class Forwarding {
    * command leads. A lock gets no more time, because its intent expires.
    */
   #waitsLonger({ pending, to, attempts }: Sent, { monoMs }: Instant): boolean {
-    const { owner, groups, holdMs } = this.#options;
+    const { owner, groups, ownerWaitMs } = this.#options;
     const { command, dueMs } = pending;
     if (attempts === undefined || attempts.inDoubt === 0 || owner(to)?.ballot !== attempts.ballot)
       return false;
-    const flushesMs = sessionsOf(command).length > 0 ? 0 : Math.min(flushesMax * groups.diskMs(to), holdMs);
+    const flushesMs =
+      sessionsOf(command).length > 0 ? 0 : Math.min(flushesMax * groups.diskMs(to), ownerWaitMs);
     const lastMs = dueMs + (deletedTrees(command).length > 0 ? jobMsMax : flushesMs);
     if (monoMs >= lastMs) return false;
-    attempts.lateUntilMs = Math.min(monoMs + holdMs, lastMs);
+    attempts.lateUntilMs = Math.min(monoMs + ownerWaitMs, lastMs);
     return true;
   }
 
@@ -376,7 +377,8 @@ export class Forwarding {
       if (!isElsewhere) return answer(pending.token, outcome);
       return this.#toNamedOwner(pending, outcome, now);
     }
-    const dueMs = attempts?.lateUntilMs === undefined ? pending.dueMs : now.monoMs + this.#options.holdMs;
+    const dueMs =
+      attempts?.lateUntilMs === undefined ? pending.dueMs : now.monoMs + this.#options.ownerWaitMs;
     waiters.add(position, from, dueMs, now, (reached, at) => {
       closeIntents(reached, at);
       if (reached) return answer(pending.token, withLocalRows(this.#options.view, outcome));

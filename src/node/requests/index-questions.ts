@@ -13,7 +13,7 @@ export interface IndexQuestionsOptions {
   readonly view: ReadView;
   readonly groups: Pick<Groups, 'fellowServers' | 'responseMsMax'>;
   /** No question waits longer. */
-  readonly holdMs: number;
+  readonly ownerWaitMs: number;
   /** Above the ids of earlier runs, whose responses may still come. */
   readonly firstId: number;
   readonly send: (to: Endpoint, message: RpcMessage) => void;
@@ -52,12 +52,12 @@ export class IndexQuestions {
   }
 
   ask(indexes: readonly KeyIndex[], now: Instant, done: Question['done']): void {
-    const { groups, holdMs, send } = this.#options;
+    const { groups, ownerWaitMs, send } = this.#options;
     const named = new Set(indexes.map(({ index }) => suffixOfIndex(index)));
     const awaited = groups.fellowServers().map(({ endpoint, indexSuffix }) => ({
       endpoint,
       untilMs:
-        now.monoMs + Math.min(named.has(indexSuffix) ? groups.responseMsMax : otherServerMsMax, holdMs),
+        now.monoMs + Math.min(named.has(indexSuffix) ? groups.responseMsMax : otherServerMsMax, ownerWaitMs),
     }));
     if (awaited.length === 0) return done(() => undefined, now);
     const id = this.#nextId++;

@@ -8,7 +8,7 @@ import type { Zones } from '../../state/zones/zones.ts';
 import type { Replica } from '../replica/replica.ts';
 import { intentMs, sweepEveryMs, type LockIntentsOptions } from './lock-intents.ts';
 
-type Options = Pick<LockIntentsOptions, 'holdMs' | 'ageMs'>;
+type Options = Pick<LockIntentsOptions, 'ownerWaitMs' | 'ageMs'>;
 
 /** Removes the replicated intents of one writer's sessions. Each gets its whole time from when it is first seen here (rule T3). */
 export class GroupIntents {
@@ -22,7 +22,7 @@ export class GroupIntents {
 
   /** Deletes the intents whose outcome this replica has. Returns the milliseconds until the next look. */
   sweep(scope: WriteScope, zones: Zones, now: Instant): number {
-    const { ageMs, holdMs } = this.#options;
+    const { ageMs, ownerWaitMs } = this.#options;
     const before = this.#seen;
     this.#seen = new Map();
     for (const row of [...scope.view.live(Kind.groupLockIntent)]) {
@@ -32,7 +32,7 @@ export class GroupIntents {
       const seen = known?.stamp === row.stamp ? known : { stamp: row.stamp, seenMs: scope.monoMs };
       const ownerId = zones.ofKey(lockOfIntent(row).key)?.value.ownerId ?? '';
       const provedMs = now.monoMs - (ageMs(ownerId, now) ?? Infinity);
-      if (provedMs > seen.seenMs + intentMs(holdMs)) scope.deleteHeld(row);
+      if (provedMs > seen.seenMs + intentMs(ownerWaitMs)) scope.deleteStored(row);
       else this.#seen.set(row.key, seen);
     }
     return this.#seen.size === 0 ? Infinity : sweepEveryMs;

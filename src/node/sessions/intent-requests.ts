@@ -12,7 +12,7 @@ export interface IntentRequestsOptions {
   readonly replica: Replica;
   readonly groups: Pick<Groups, 'hasMajority'>;
   readonly owner: Groups['owner'];
-  readonly holdMs: number;
+  readonly ownerWaitMs: number;
   /** Takes a command as if from a client. Its outcome must be given to `answered`. */
   readonly command: (token: number, command: Command, now: Instant) => void;
 }
@@ -70,7 +70,7 @@ export class IntentRequests {
     intents: readonly NeededIntent[],
     now: Instant,
     done: Told,
-    dueMs = now.monoMs + this.#options.holdMs,
+    dueMs = now.monoMs + this.#options.ownerWaitMs,
   ): void {
     const [intent, ...others] = intents;
     if (intent === undefined) return done(undefined, now);

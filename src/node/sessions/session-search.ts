@@ -6,7 +6,7 @@ import { startingText } from '../startup/startup-check.ts';
 
 export interface SessionSearchOptions {
   readonly view: ReadView;
-  readonly holdMs: number;
+  readonly ownerWaitMs: number;
   readonly isStarting: () => boolean;
   /** Calls `done` once this replica has all that the other gateways had logged, or with the reason why that is not known. */
   readonly catchUp: (now: Instant, done: (result: Confirmation) => void) => void;
@@ -56,7 +56,7 @@ export class SessionSearch {
   /** Calls `done` in a later `check`. If it is confirmed, what this replica says of the session is true. */
   find(id: string, now: Instant, done: Search['done']): void {
     if (this.#searches.length >= searchesMax) done(undecided(id, 'too many requests wait for sessions'), now);
-    else this.#searches.push({ id, dueMs: now.monoMs + this.#options.holdMs, done });
+    else this.#searches.push({ id, dueMs: now.monoMs + this.#options.ownerWaitMs, done });
   }
 
   /** To be called after each batch. */

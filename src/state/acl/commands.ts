@@ -180,7 +180,7 @@ function indexOf<T extends AclTable>(table: T, value: AclTables[T]): string | nu
 function putToken(scope: WriteScope, { token, isNew }: AclTokenPut): AclOutcome {
   const { view, nowMs } = scope;
   const { accessorId } = token;
-  const held = getAcl(view, 'token', accessorId)?.value;
+  const existing = getAcl(view, 'token', accessorId)?.value;
   if (isNew) {
     const problem =
       (isUsed(view, accessorId) ? 'AccessorID is already in use' : undefined) ??
@@ -190,21 +190,21 @@ function putToken(scope: WriteScope, { token, isNew }: AclTokenPut): AclOutcome 
     if (token.authMethod !== '' && getAcl(view, 'auth-method', token.authMethod) === undefined) {
       return refused(`auth method ${JSON.stringify(token.authMethod)} not found`);
     }
-  } else if (held === undefined || isExpired(held, nowMs)) {
+  } else if (existing === undefined || isExpired(existing, nowMs)) {
     return refused(`Cannot find token ${JSON.stringify(accessorId)}`);
   } else {
-    const problem = changeProblem(held, token);
+    const problem = changeProblem(existing, token);
     if (problem !== undefined) return refused(problem);
   }
   const grants = resolveGrants(view, token);
   if (!grants.ok) return refused(grants.error);
   const roles = resolveRoles(view, token.roles);
   if (!roles.ok) return refused(roles.error);
-  const { secretId, authMethod, createTime, expirationTime, expiresMs } = held ?? token;
+  const { secretId, authMethod, createTime, expirationTime, expiresMs } = existing ?? token;
   const kept = { secretId, authMethod, createTime, expirationTime, expiresMs };
-  const authMethodTerm = isNew ? getAcl(view, 'auth-method', authMethod)?.row.term : held?.authMethodTerm;
+  const authMethodTerm = isNew ? getAcl(view, 'auth-method', authMethod)?.row.term : existing?.authMethodTerm;
   const login = authMethodTerm === undefined ? {} : { authMethodTerm };
-  const spelling = held?.givenId === undefined ? {} : { givenId: held.givenId };
+  const spelling = existing?.givenId === undefined ? {} : { givenId: existing.givenId };
   write(scope, 'token', accessorId, {
     ...token,
     ...kept,
@@ -217,14 +217,14 @@ function putToken(scope: WriteScope, { token, isNew }: AclTokenPut): AclOutcome 
 }
 
 /** What of a token can never change. What the client left out stays as it is. */
-function changeProblem(held: AclToken, given: AclTokenPut['token']): string | undefined {
-  const { accessorId } = held;
-  if (given.secretId !== '' && digestOfStored(given.secretId) !== digestOfStored(held.secretId))
+function changeProblem(existing: AclToken, given: AclTokenPut['token']): string | undefined {
+  const { accessorId } = existing;
+  if (given.secretId !== '' && digestOfStored(given.secretId) !== digestOfStored(existing.secretId))
     return "Changing a token's SecretID is not permitted";
-  if (given.local !== held.local) return `Cannot toggle local mode of ${accessorId}`;
-  if (given.authMethod !== '' && given.authMethod !== held.authMethod)
+  if (given.local !== existing.local) return `Cannot toggle local mode of ${accessorId}`;
+  if (given.authMethod !== '' && given.authMethod !== existing.authMethod)
     return `Cannot change AuthMethod of ${accessorId}`;
-  if (given.expiresMs !== 0 && given.expiresMs !== held.expiresMs)
+  if (given.expiresMs !== 0 && given.expiresMs !== existing.expiresMs)
     return `Cannot change expiration time of ${accessorId}`;
   return undefined;
 }
@@ -236,13 +236,13 @@ function isUsed(view: ReadView, id: string): boolean {
 
 function putPolicy(scope: WriteScope, { policy, isNew }: AclPolicyPut): AclOutcome {
   const { view } = scope;
-  const held = getAcl(view, 'policy', policy.id)?.value;
-  if (!isNew && held === undefined) return refused(`cannot find policy ${policy.id}`);
+  const existing = getAcl(view, 'policy', policy.id)?.value;
+  if (!isNew && existing === undefined) return refused(`cannot find policy ${policy.id}`);
   const builtIn = builtInPolicies.find(({ id }) => id === policy.id);
   if (builtIn !== undefined) {
     const what = `the builtin ${builtIn.name} policy is not permitted`;
     if (policy.datacenters.length > 0) return refused(`Changing the Datacenters of ${what}`);
-    if (policy.rules !== held?.rules) return refused(`Changing the Rules for ${what}`);
+    if (policy.rules !== existing?.rules) return refused(`Changing the Rules for ${what}`);
   }
   const named = findAcl(view, 'policy', policy.name)?.value;
   if (named !== undefined && named.id !== policy.id) {
@@ -266,8 +266,8 @@ function putRole(scope: WriteScope, { role, isNew }: AclRolePut): AclOutcome {
 }
 
 function putAuthMethod(scope: WriteScope, method: AclAuthMethod): AclOutcome {
-  const held = getAcl(scope.view, 'auth-method', method.name)?.value;
-  if (held !== undefined && held.type !== method.type) {
+  const existing = getAcl(scope.view, 'auth-method', method.name)?.value;
+  if (existing !== undefined && existing.type !== method.type) {
     return refused('the Type field of an Auth Method is immutable');
   }
   write(scope, 'auth-method', method.name, method);
@@ -275,10 +275,10 @@ function putAuthMethod(scope: WriteScope, method: AclAuthMethod): AclOutcome {
 }
 
 function putBindingRule(scope: WriteScope, { rule, isNew }: AclBindingRulePut): AclOutcome {
-  const held = getAcl(scope.view, 'binding-rule', rule.id)?.value;
-  if (!isNew && held === undefined) return refused(`cannot find binding rule ${rule.id}`);
-  const authMethod = rule.authMethod || (held?.authMethod ?? '');
-  if (held !== undefined && held.authMethod !== authMethod) {
+  const existing = getAcl(scope.view, 'binding-rule', rule.id)?.value;
+  if (!isNew && existing === undefined) return refused(`cannot find binding rule ${rule.id}`);
+  const authMethod = rule.authMethod || (existing?.authMethod ?? '');
+  if (existing !== undefined && existing.authMethod !== authMethod) {
     return refused('the AuthMethod field of an Binding Rule is immutable');
   }
   if (getAcl(scope.view, 'auth-method', authMethod) === undefined) {
@@ -437,12 +437,13 @@ function expire(scope: WriteScope, ids: readonly string[] | undefined): AclOutco
 
 function sealPlain(scope: WriteScope, { secrets }: AclSeal): AclOutcome {
   for (const { table, id, text } of secrets) {
-    const held = getAcl(scope.view, table, id)?.value;
-    if (held === undefined) continue;
-    const [field, stored] = 'secretId' in held ? ['secretId', held.secretId] : ['config', held.config];
+    const existing = getAcl(scope.view, table, id)?.value;
+    if (existing === undefined) continue;
+    const [field, stored] =
+      'secretId' in existing ? ['secretId', existing.secretId] : ['config', existing.config];
     // Another server may have sealed it meanwhile, or a client changed it.
     if (sealedBy(stored) !== undefined || digestOfStored(stored) !== digestOfStored(text)) continue;
-    write(scope, table, id, { ...held, [field]: text });
+    write(scope, table, id, { ...existing, [field]: text });
   }
   return done;
 }

@@ -150,9 +150,9 @@ export function wasTokenDeleted(view: ReadView, secret: string): boolean {
 /** Whether a token has this secret, which is given as it is stored. */
 export function hasToken(view: ReadView, stored: string): boolean {
   const plain = unseal(view, stored);
-  const held =
+  const existing =
     plain === undefined ? findByIndex(view, aclIndex('token', stored)) : findAcl(view, 'token', plain);
-  return held !== undefined;
+  return existing !== undefined;
 }
 
 function findByIndex<T extends AclTable>(view: ReadView, ix: string): AclEntry<T> | undefined {

@@ -150,14 +150,14 @@ export function applyAttachedNode(scope: WriteScope, command: AttachedNodeComman
       if (command.onlyExisting === true) return publishExisting(scope, command);
       return publish(scope, { ...command, entries: limited(scope.view, command.entries, command.additions) });
     case 'fail': {
-      const held = attachedHealth(scope.view, command.health.node);
+      const existing = attachedHealth(scope.view, command.health.node);
       const { generation } = command;
       if (
-        held === undefined ||
-        (generation === undefined ? !scope.isOwn(held) : generationOf(held) !== generation)
+        existing === undefined ||
+        (generation === undefined ? !scope.isOwn(existing) : generationOf(existing) !== generation)
       )
         return done;
-      write(scope, held.timeline, { ...held, value: encodeValue(command.health) });
+      write(scope, existing.timeline, { ...existing, value: encodeValue(command.health) });
       return done;
     }
     case 'remove': {
@@ -188,12 +188,12 @@ function publish(scope: WriteScope, command: Publish): CatalogOutcome {
   if (isOutdated(scope, command, rows)) return refused('the node has a later attachment', 409);
   const unwanted = new Map(rows.map((row) => [`${row.kind} ${row.key}`, row]));
   for (const wanted of wantedRows(view, command)) {
-    const held = unwanted.get(`${wanted.kind} ${wanted.key}`);
+    const existing = unwanted.get(`${wanted.kind} ${wanted.key}`);
     unwanted.delete(`${wanted.kind} ${wanted.key}`);
     const isHealth = wanted.kind === Kind.check && wanted.key === healthKey(node.node);
     const isEqual =
-      held?.value && isGatewayVersion(held) && bytesEqual(held.value, wanted.value as Uint8Array);
-    if (!isEqual || (isHealth && held.timeline < timeline)) write(scope, timeline, wanted);
+      existing?.value && isGatewayVersion(existing) && bytesEqual(existing.value, wanted.value as Uint8Array);
+    if (!isEqual || (isHealth && existing.timeline < timeline)) write(scope, timeline, wanted);
   }
   for (const row of unwanted.values()) {
     if (row.value !== null && row.kind !== Kind.coordinate) write(scope, timeline, { ...row, value: null });
@@ -210,8 +210,8 @@ function publishExisting(scope: WriteScope, command: Publish): CatalogOutcome {
     return refused('the node was deregistered, and only a token can register it again');
   const entries = limited(view, command.entries, { services: [], checks: [] });
   // A host's secret cannot lengthen its own life, nor claim a node at Consul.
-  const held = attachedHealth(view, node.node);
-  const { reconnect, keepsNode } = held === undefined ? {} : checkValue(held);
+  const existing = attachedHealth(view, node.node);
+  const { reconnect, keepsNode } = existing === undefined ? {} : checkValue(existing);
   const { reconnect: _requested, keepsNode: _claimed, ...asked } = command.health;
   const health = { ...asked, ...(reconnect && { reconnect }), ...(keepsNode && { keepsNode }) };
   return publish(scope, { ...command, entries, health });
@@ -267,8 +267,11 @@ function* wantedRows(view: RowView, { entries, health, coordinate, retagged }: P
   const services = new Map(
     entries.services.map((service) => {
       const keepsTags = service.enableTagOverride && !retagged.includes(service.id);
-      const held = keepsTags ? getService(view, node, service.id) : undefined;
-      return [service.id.toLowerCase(), held ? { ...service, tags: serviceValue(held).tags } : service];
+      const existing = keepsTags ? getService(view, node, service.id) : undefined;
+      return [
+        service.id.toLowerCase(),
+        existing ? { ...service, tags: serviceValue(existing).tags } : service,
+      ];
     }),
   );
   for (const check of [health, ...entries.checks]) {
@@ -292,15 +295,16 @@ function* wantedRows(view: RowView, { entries, health, coordinate, retagged }: P
 }
 
 function write(scope: WriteScope, timeline: number, { kind, key, value, ix }: Wanted): void {
-  const held = scope.view.get(kind, key);
+  const existing = scope.view.get(kind, key);
   // A side effect has written it in this scope already.
-  if (held?.term === ownNodeTerm && held.timeline === timeline && held.stamp === scope.stamp) return;
+  if (existing?.term === ownNodeTerm && existing.timeline === timeline && existing.stamp === scope.stamp)
+    return;
   const version = { term: ownNodeTerm, timeline, stamp: scope.stamp };
   // The serfHealth of a host is born at its first attachment, also if Consul's agent had one.
   const isFirstHealth =
-    kind === Kind.check && key.endsWith(healthKey('')) && !(held && isGatewayVersion(held));
-  const born = held?.value && !isFirstHealth ? held.born : scope.stamp;
-  applyCatalogSideEffects(scope, held, scope.putVersion(kind, key, version, value, ix, born));
+    kind === Kind.check && key.endsWith(healthKey('')) && !(existing && isGatewayVersion(existing));
+  const born = existing?.value && !isFirstHealth ? existing.born : scope.stamp;
+  applyCatalogSideEffects(scope, existing, scope.putVersion(kind, key, version, value, ix, born));
 }
 
 function gatewayProblem(view: RowView, { node }: NodeIdentity): string | undefined {

@@ -215,11 +215,11 @@ export function ensureService(scope: WriteScope, service: ServiceValue): Refusal
   // The text is that of Consul's database.
   if (service.id === '') return refused('failed inserting service: object missing primary index');
   const key = catalogKey(service.node, service.id);
-  const held = scope.view.get(Kind.service, key);
+  const existing = scope.view.get(Kind.service, key);
   const ix = service.service.toLowerCase();
   scope.claimCopy(scope.put(Kind.service, key, encodeValue(service), ix));
-  if (held === undefined || held.ix === null || held.ix === ix) return undefined;
-  raiseIndexFloor(scope, held.ix);
+  if (existing === undefined || existing.ix === null || existing.ix === ix) return undefined;
+  raiseIndexFloor(scope, existing.ix);
   // Checks are found by the name of their service. Left under the old name, a critical one would no longer count.
   for (const row of [...livePartsOfNode(scope.view, Kind.check, service.node)]) {
     const check = row.value === null ? undefined : checkValue(row);
@@ -256,11 +256,12 @@ export function ensureCheck(scope: WriteScope, check: CheckValue): Refusal | und
   }
   if (check.checkId === '') return refused('failed inserting check: object missing primary index');
   const key = catalogKey(check.node, check.checkId);
-  const held = scope.view.get(Kind.check, key);
+  const existing = scope.view.get(Kind.check, key);
   // A check belongs to a service only if it has the service's id, whatever service name it carries.
   const ix = filled.serviceId === '' ? null : filled.serviceName.toLowerCase();
   scope.claimCopy(scope.put(Kind.check, key, encodeValue(filled), ix));
-  if (held !== undefined && held.ix !== ix) raiseIndexFloor(scope, held.ix ?? nodeFloorKey(check.node));
+  if (existing !== undefined && existing.ix !== ix)
+    raiseIndexFloor(scope, existing.ix ?? nodeFloorKey(check.node));
   if (filled.status === 'critical') invalidateSessionsOfCheck(scope, check.node, check.checkId);
   return undefined;
 }
@@ -281,14 +282,14 @@ export function deleteNode(scope: WriteScope, node: string): void {
 }
 
 export function deleteService(scope: WriteScope, node: string, id: string): void {
-  const held = getService(scope.view, node, id);
-  if (held === undefined) return;
+  const existing = getService(scope.view, node, id);
+  if (existing === undefined) return;
   for (const row of [...livePartsOfNode(scope.view, Kind.check, node)]) {
     if (row.value !== null && checkValue(row).serviceId.toLowerCase() === id.toLowerCase()) {
       deleteCheckRow(scope, node, row);
     }
   }
-  scope.delete(Kind.service, held.key);
+  scope.delete(Kind.service, existing.key);
 }
 
 export function deleteCheck(scope: WriteScope, node: string, checkId: string): void {

@@ -48,23 +48,27 @@ export function sourceTimelineOf(version: Version): number | undefined {
  * The timeline of a write under `ownNodeTerm` over the present row, by the gateway of that name or by the owner of
  * the zone of external nodes.
  */
-export function nextOwnNodeTimeline(held: Version | undefined, by: 'gateway' | 'zone'): number {
-  if (held?.term !== ownNodeTerm) return 0;
-  if (isOf(held, 'gateway') || isOf(held, by)) return held.timeline;
-  return by === 'gateway' ? firstTimelineOf(generationOf(held) + 1) : held.timeline + 1;
+export function nextOwnNodeTimeline(existing: Version | undefined, by: 'gateway' | 'zone'): number {
+  if (existing?.term !== ownNodeTerm) return 0;
+  if (isOf(existing, 'gateway') || isOf(existing, by)) return existing.timeline;
+  return by === 'gateway' ? firstTimelineOf(generationOf(existing) + 1) : existing.timeline + 1;
 }
 
 /**
  * The version that a source's decision gets over the present row. `told`: its version if no gateway had the name.
  */
 export function sourceVersionOver(
-  held: (Version & { readonly value: Uint8Array | null }) | undefined,
+  existing: (Version & { readonly value: Uint8Array | null }) | undefined,
   told: Version,
 ): Version {
   // Only the gateway itself removes its entries.
-  if (held?.term !== ownNodeTerm || told.term === 0 || (isGatewayVersion(held) && held.value !== null))
+  if (
+    existing?.term !== ownNodeTerm ||
+    told.term === 0 ||
+    (isGatewayVersion(existing) && existing.value !== null)
+  )
     return told;
-  const generation = generationOf(held) + (isOf(held, 'zone') ? 1 : 0);
+  const generation = generationOf(existing) + (isOf(existing, 'zone') ? 1 : 0);
   const timeline =
     (generation * timelinesPerGeneration + (told.timeline % timelinesPerGeneration)) * writerCount +
     writerCode.source;

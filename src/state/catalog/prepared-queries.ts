@@ -42,8 +42,8 @@ export function applyPreparedQueryCommand(
   command: PreparedQueryCommand,
 ): PreparedQueryOutcome {
   const id = command.kind === 'prepared-query-put' ? command.query.id : command.id;
-  const held = getPreparedQuery(scope.view, id);
-  if (held === undefined && !(command.kind === 'prepared-query-put' && command.isNew)) {
+  const existing = getPreparedQuery(scope.view, id);
+  if (existing === undefined && !(command.kind === 'prepared-query-put' && command.isNew)) {
     return refused(`Cannot modify non-existent prepared query: '${id}'`);
   }
   if (command.kind === 'prepared-query-delete') {

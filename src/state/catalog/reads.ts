@@ -191,9 +191,9 @@ function* checksForService(
       continue;
     }
     const id = value.serviceId.toLowerCase();
-    const held = byService.get(id);
-    if (held === undefined) byService.set(id, [{ row, value }]);
-    else held.push({ row, value });
+    const existing = byService.get(id);
+    if (existing === undefined) byService.set(id, [{ row, value }]);
+    else existing.push({ row, value });
   }
   return { ownChecks, byService };
 }

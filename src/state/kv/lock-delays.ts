@@ -69,7 +69,7 @@ export function deleteEndedGroupLockDelays(scope: WriteScope): number {
   for (const row of groupRows(scope, '')) {
     const left = leftMs(scope, row);
     if (left > 0) nextMs = Math.min(nextMs, left);
-    else scope.deleteHeld(row);
+    else scope.deleteStored(row);
   }
   return Math.max(nextMs, groupSweepMsMin);
 }

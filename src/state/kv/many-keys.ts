@@ -1,6 +1,6 @@
 import { keyOfTopic, topic } from '../topics.ts';
 
-/** To tell everybody of more keys at once would hold the event loop. */
+/** To tell everybody of more keys at once would stall the event loop. */
 const keysAtOnceMax = 2000;
 const keysPerPart = 500;
 

@@ -107,7 +107,7 @@ export function applyMirror(scope: WriteScope, command: MirrorApply): MirrorOutc
     let held = scope.view.get(record.kind, record.key);
     const term = scope.sourceTermOf(record.kind, record.key);
     if (term === undefined) {
-      conflicts.push({ kind: record.kind, key: record.key, held: held ?? nothingHeld });
+      conflicts.push({ kind: record.kind, key: record.key, held: held ?? nothingStored });
       continue;
     }
     // Replication lists such an entry as not copied. Its deletion must leave no tombstone either.
@@ -169,7 +169,7 @@ function keepProgress(
   scope.put(Kind.copyProgress, source, encodeValue(state));
 }
 
-const nothingHeld: Version = { term: 0, timeline: 0, stamp: 0 };
+const nothingStored: Version = { term: 0, timeline: 0, stamp: 0 };
 
 /**
  * The row that was written here and is kept instead of applying the record. A node is kept while it has a service or

@@ -15,7 +15,7 @@ import { decodeKv } from '../values.ts';
 export class ArchiveDiff {
   readonly #archive: ReadView;
   readonly #sides: readonly [Side, Side];
-  /** In order. A set of a million would hold the event loop when it grows. */
+  /** In order. A set of a million would stall the event loop when it grows. */
   readonly #different: string[] = [];
   readonly #changed: KeyRecorder;
   #same = 0;
@@ -34,9 +34,9 @@ export class ArchiveDiff {
       if (kind !== Kind.kv)
         yield* forEach(scanRows(this.#archive, { kind, from: '', to: undefined }), () => undefined);
     }
-    const [archived, held] = this.#sides;
-    while (archived.row !== undefined || held.row !== undefined) {
-      const [a, b] = [archived.row, held.row];
+    const [archived, existing] = this.#sides;
+    while (archived.row !== undefined || existing.row !== undefined) {
+      const [a, b] = [archived.row, existing.row];
       const order = a === undefined ? 1 : b === undefined ? -1 : compareUtf8(a.key, b.key);
       if (order === 0 && a?.value && b?.value && isSame(a.value, b.value)) {
         this.#same += 1;
@@ -44,7 +44,7 @@ export class ArchiveDiff {
         this.#different.push((order <= 0 ? a : b)?.key ?? '');
       }
       if (order <= 0) archived.next();
-      if (order >= 0) held.next();
+      if (order >= 0) existing.next();
       yield;
     }
   }

@@ -110,11 +110,12 @@ function* restoreKeys(scopeNow: () => WriteScope, { archive, diff }: Restore, co
     yield;
     const scope = scopeNow();
     if (!scope.mayWrite(Kind.kv, key) || followOfKey(scope.view, key) !== undefined) continue;
-    const [archived, held] = [archive.get(Kind.kv, key), scope.view.get(Kind.kv, key)];
+    const [archived, existing] = [archive.get(Kind.kv, key), scope.view.get(Kind.kv, key)];
     const restored = archived && restorable(scope, archived);
     // Only a tombstone proves that a session has ended.
-    const isLocked = held?.value && held.ix !== null && scope.view.get(Kind.session, held.ix)?.value !== null;
-    if (isLocked && !(restored && isSame(held, restored))) counts.spared.push(key);
+    const isLocked =
+      existing?.value && existing.ix !== null && scope.view.get(Kind.session, existing.ix)?.value !== null;
+    if (isLocked && !(restored && isSame(existing, restored))) counts.spared.push(key);
     else if (restored !== undefined) writeRow(scope, restored, counts);
     else if (scope.delete(Kind.kv, key)) counts.deleted += 1;
   }
@@ -125,8 +126,8 @@ function* allKeys(archive: ReadView, view: ReadView): Iterable<string> {
   for (const { key } of rowsInPages(view, Kind.kv)) if (archive.get(Kind.kv, key) === undefined) yield key;
 }
 
-function isSame(held: Row | undefined, { ix, value }: Row): boolean {
-  return Boolean(held?.value && value && held.ix === ix && bytesEqual(held.value, value));
+function isSame(existing: Row | undefined, { ix, value }: Row): boolean {
+  return Boolean(existing?.value && value && existing.ix === ix && bytesEqual(existing.value, value));
 }
 
 /**
@@ -157,18 +158,19 @@ function restorable(scope: WriteScope, row: Row): Row | undefined {
 
 function writeRow(scope: WriteScope, row: Row, counts: Counts): void {
   const value = row.value as Uint8Array;
-  const held = scope.view.get(row.kind, row.key);
-  if (isSame(held, row)) {
+  const existing = scope.view.get(row.kind, row.key);
+  if (isSame(existing, row)) {
     counts.unchanged += 1;
     return;
   }
   counts.written += 1;
   // A record of a source Consul keeps its version, so that copying continues from there.
-  const mirrored = row.term === defaultSourceTerm && (held === undefined || compareVersions(row, held) > 0);
+  const mirrored =
+    row.term === defaultSourceTerm && (existing === undefined || compareVersions(row, existing) > 0);
   const written = mirrored
     ? scope.putVersion(row.kind, row.key, row, value, row.ix, row.born)
     : scope.put(row.kind, row.key, value, row.ix);
-  applyCatalogSideEffects(scope, held, written);
+  applyCatalogSideEffects(scope, existing, written);
 }
 
 /**

@@ -24,8 +24,9 @@ export function* restoreSessions(
 ): Steps<void> {
   for (const { key } of rowsInPages(scopeNow().view, Kind.session)) {
     yield;
-    const held = getSession(scopeNow().view, key);
-    if (held === undefined || !scopeNow().isOwn(held) || getSession(archive, key) !== undefined) continue;
+    const existing = getSession(scopeNow().view, key);
+    if (existing === undefined || !scopeNow().isOwn(existing) || getSession(archive, key) !== undefined)
+      continue;
     destroySession(scopeNow(), key);
     counts.deleted += 1;
   }

@@ -171,9 +171,9 @@ export function invalidateIfFailed(scope: WriteScope, row: Row): void {
   if (row.value === null || !scope.isOwn(row)) return;
   const session = sessionValue(row);
   const hasFailed = (checkId: string): boolean => {
-    const held = view.get(Kind.check, catalogKey(session.node, checkId));
+    const existing = view.get(Kind.check, catalogKey(session.node, checkId));
     const check = findCheck(view, session.node, checkId);
-    const isLater = held !== undefined && held.modifyIndex > row.createIndex;
+    const isLater = existing !== undefined && existing.modifyIndex > row.createIndex;
     if (check === undefined) return isLater;
     // A check of type `session` is critical until its owner has heard of the session.
     return check.status === 'critical' && (check.type !== 'session' || isLater);

@@ -117,13 +117,13 @@ export function isLeftOver(view: ReadView, key: string): boolean {
 }
 
 function share(scope: WriteScope, { stop, ...given }: ShareCommand): Outcome {
-  const held = sharesOf(scope.view);
+  const existing = sharesOf(scope.view);
   const services = given.services.map((name) => name.toLowerCase());
   if (stop) {
     const isAll = services.includes(allServices);
     const unknown =
-      given.keys.find((prefix) => !held.keys.includes(prefix)) ??
-      services.find((name) => !isAll && !held.services.includes(name));
+      given.keys.find((prefix) => !existing.keys.includes(prefix)) ??
+      services.find((name) => !isAll && !existing.services.includes(name));
     if (unknown !== undefined) {
       return refused(
         `${JSON.stringify(unknown)} is not shared by that name: "grapevine share" lists what is`,
@@ -131,9 +131,9 @@ function share(scope: WriteScope, { stop, ...given }: ShareCommand): Outcome {
       );
     }
     return putShares(scope, {
-      keys: held.keys.filter((prefix) => !given.keys.includes(prefix)),
-      services: held.services.filter((name) => !isAll && !services.includes(name)),
-      acl: held.acl && !given.acl,
+      keys: existing.keys.filter((prefix) => !given.keys.includes(prefix)),
+      services: existing.services.filter((name) => !isAll && !services.includes(name)),
+      acl: existing.acl && !given.acl,
     });
   }
   const copy = readFollows(scope.view).find(({ feed }) => isShared(given, feed));
@@ -142,9 +142,9 @@ function share(scope: WriteScope, { stop, ...given }: ShareCommand): Outcome {
     return refused(`${what}, and copies are not shared on: follow ${copy.home} directly`, 409);
   }
   return putShares(scope, {
-    keys: sortedUnique([...held.keys, ...given.keys]),
-    services: sortedUnique([...held.services, ...services]),
-    acl: held.acl || given.acl,
+    keys: sortedUnique([...existing.keys, ...given.keys]),
+    services: sortedUnique([...existing.services, ...services]),
+    acl: existing.acl || given.acl,
   });
 }
 
@@ -170,8 +170,8 @@ export function followProblem(
   zones: Zones,
   { home, feeds }: Pick<FollowCommand, 'home' | 'feeds'>,
 ): string | undefined {
-  const held = readFollows(view);
-  const all: Pick<Follow, 'home' | 'feed'>[] = [...held, ...feeds.map((feed) => ({ home, feed }))];
+  const existing = readFollows(view);
+  const all: Pick<Follow, 'home' | 'feed'>[] = [...existing, ...feeds.map((feed) => ({ home, feed }))];
   if (new Set(all.map(copyId)).size > sharedMax) return `a datacenter follows at most ${sharedMax} copies`;
   for (const feed of feeds) {
     if (feed.of === 'services') continue;
@@ -188,7 +188,7 @@ export function followProblem(
     }
     const problem = feed.of === 'keys' ? prefixProblem(view, zones, feed.prefix) : undefined;
     if (problem !== undefined) return `${cannot}: ${problem}`;
-    const isNew = !held.some((each) => each.id === id);
+    const isNew = !existing.some((each) => each.id === id);
     const locked = feed.of === 'keys' && isNew ? lockedKeys(view, feed.prefix) : 0;
     if (locked > 0) {
       return (
@@ -227,14 +227,14 @@ function follow(scope: WriteScope, zones: Zones, command: FollowCommand): Outcom
     if (token !== undefined) putAcl(scope, token.row.key, encodeValue({ ...token.value, local: true }));
   }
   for (const feed of feeds) {
-    const facts = heldFollow(scope, { home, feed })?.facts ?? null;
+    const facts = storedFollow(scope, { home, feed })?.facts ?? null;
     putFollow(scope, { home, feed, cluster, bootstraps, facts });
   }
   return done;
 }
 
 function unfollow(scope: WriteScope, { home, feeds }: UnfollowCommand): Outcome {
-  const unknown = feeds.find((feed) => heldFollow(scope, { home, feed }) === undefined);
+  const unknown = feeds.find((feed) => storedFollow(scope, { home, feed }) === undefined);
   if (unknown !== undefined) {
     const what = `${feedText(unknown)} of ${home}`;
     return refused(`this datacenter does not follow ${what}: "grapevine follow" lists its copies`, 404);
@@ -243,7 +243,7 @@ function unfollow(scope: WriteScope, { home, feeds }: UnfollowCommand): Outcome 
   return done;
 }
 
-function heldFollow({ view }: WriteScope, copy: Pick<Follow, 'home' | 'feed'>): Follow | undefined {
+function storedFollow({ view }: WriteScope, copy: Pick<Follow, 'home' | 'feed'>): Follow | undefined {
   const value = view.get(Kind.sharing, followKey(copyId(copy)))?.value;
   return value ? decodeValue<Follow>(value) : undefined;
 }
@@ -254,8 +254,8 @@ function putFollow(scope: WriteScope, value: Follow): void {
 
 function writeCopy(scope: WriteScope, zones: Zones, command: CopyWrite): Outcome {
   const { home, feed, changes, facts } = command;
-  const held = heldFollow(scope, command);
-  if (held?.cluster !== command.cluster) return refused('the copy has ended', 409);
+  const existing = storedFollow(scope, command);
+  if (existing?.cluster !== command.cluster) return refused('the copy has ended', 409);
   const problem = feed.of === 'keys' ? prefixProblem(scope.view, zones, feed.prefix) : undefined;
   if (problem !== undefined) return refused(problem, 409);
   if (feed.of === 'keys' && !changes.every(({ key }) => scope.mayWrite(Kind.kv, key))) {
@@ -272,8 +272,8 @@ function writeCopy(scope: WriteScope, zones: Zones, command: CopyWrite): Outcome
     }
   }
   if (facts === undefined) return done;
-  putFollow(scope, { ...held, facts });
-  if (feed.of === 'acl' && held.bootstraps && getAcl(scope.view, 'bootstrap', '') === undefined) {
+  putFollow(scope, { ...existing, facts });
+  if (feed.of === 'acl' && existing.bootstraps && getAcl(scope.view, 'bootstrap', '') === undefined) {
     scope.put(Kind.acl, aclKey('bootstrap', ''), encodeValue({ accessorId: '' }));
   }
   return done;
@@ -282,9 +282,9 @@ function writeCopy(scope: WriteScope, zones: Zones, command: CopyWrite): Outcome
 function writeAcls(scope: WriteScope, changes: readonly FeedChange[]): void {
   const unlinked = new Set<string>();
   for (const { key, value } of changes) {
-    const held = scope.view.get(Kind.acl, key)?.value;
+    const existing = scope.view.get(Kind.acl, key)?.value;
     // A local token has taken this accessor id since the follower looked.
-    if (held && !isGlobalAcl(key, held)) continue;
+    if (existing && !isGlobalAcl(key, existing)) continue;
     if (value !== null) putAcl(scope, key, value);
     else if (scope.delete(Kind.acl, key) && tableOfKey(key) !== 'token') unlinked.add(key);
   }

@@ -100,8 +100,8 @@ const decodedFollows = new WeakMap<RowView, { index: number; follows: readonly S
 export function followsOf(view: RowView): readonly StoredFollow[] {
   const index = view.tableIndex(Kind.sharing);
   if (index === 0) return none;
-  const held = decodedFollows.get(view);
-  if (held?.index === index) return held.follows;
+  const existing = decodedFollows.get(view);
+  if (existing?.index === index) return existing.follows;
   const follows = readFollows(view);
   decodedFollows.set(view, { index, follows });
   return follows;
@@ -145,8 +145,8 @@ const decodedProgress = new WeakMap<RowView, { index: number; progress: Progress
 
 export function progressOf(view: RowView): Progress {
   const index = view.tableIndex(Kind.copyAges);
-  const held = decodedProgress.get(view);
-  if (held?.index === index) return held.progress;
+  const existing = decodedProgress.get(view);
+  if (existing?.index === index) return existing.progress;
   const value = view.get(Kind.copyAges, '')?.value;
   const progress = value ? decodeValue<Progress>(value) : noProgress;
   decodedProgress.set(view, { index, progress });

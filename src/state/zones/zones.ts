@@ -75,9 +75,9 @@ export class Zones {
   constructor(grants: Iterable<ZoneValue>) {
     for (const grant of grants) {
       this.#everLent ||= grant.lent === true;
-      const held = this.#grants.get(grant.prefix);
-      if (held === undefined) this.#grants.set(grant.prefix, [grant]);
-      else held.push(grant);
+      const existing = this.#grants.get(grant.prefix);
+      if (existing === undefined) this.#grants.set(grant.prefix, [grant]);
+      else existing.push(grant);
     }
     // Enclosing zones first: whether a delegation is valid depends on the chain of the zone that it was made in.
     const prefixes = [...this.#grants.keys()].toSorted((a, b) => a.length - b.length);
@@ -174,7 +174,7 @@ export class Zones {
 
   /** All grants of this prefix and of the prefixes that enclose it. */
   grantsOver(prefix: string): readonly ZoneValue[] {
-    return [...this.#grants].flatMap(([held, grants]) => (covers(held, prefix) ? grants : []));
+    return [...this.#grants].flatMap(([existing, grants]) => (covers(existing, prefix) ? grants : []));
   }
 
   /**

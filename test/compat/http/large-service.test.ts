@@ -62,7 +62,7 @@ function moveNode(Node = 'n99'): string {
 const read = (url: string) => handle('GET', url) as Read;
 const atOnce = (url: string) => wholeAnswer(read(url).evaluate(store, new Set()));
 function textOf(stored: StoredBody): Promise<string> {
-  stored.hold();
+  stored.retain();
   return readText(stored.chunks()).finally(() => stored.release());
 }
 const whenMade = (index: number | bigint = -1): Promise<string> =>

@@ -149,7 +149,7 @@ describe('a long list', () => {
       },
       gzipped: () => Promise.reject(new Error('not asked for')),
       whole: () => undefined,
-      hold: () => undefined,
+      retain: () => undefined,
       release: () => undefined,
     };
     const fixture = await gatewayWith(2000, {

@@ -73,7 +73,7 @@ test('many clients get a long list some in each round, and it is held until the 
     chunks: () => Readable.from(users > 0 ? [body] : []),
     whole: () => body,
     gzipped: () => Promise.reject(new Error('no room')),
-    hold: () => void (users += 1),
+    retain: () => void (users += 1),
     release: () => void (users -= 1),
   };
   const shared = { ...answerOf(new Uint8Array()), stored };

@@ -72,7 +72,7 @@ function shown(read: Read, { status, index }: Answer, body: string): string {
 
 async function textOf(read: Read, { answer, stored }: SharedAnswer): Promise<string> {
   if (stored === undefined) return shown(read, answer, String(answer.body));
-  stored.hold();
+  stored.retain();
   return shown(read, answer, await readText(stored.chunks()).finally(() => stored.release()));
 }
 

@@ -19,7 +19,7 @@ class Value {
     this.version = version;
   }
 
-  hold(): void {
+  retain(): void {
     this.references += 1;
   }
 

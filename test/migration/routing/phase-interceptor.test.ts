@@ -297,7 +297,7 @@ test('a write that takes a lock here first brings the session of the lock here',
 test('after a start, requests of every family wait for the phases, and are then routed by them', async () => {
   const { interceptor } = migrating.requests;
   const untilRoutable = jest.spyOn(interceptor, 'untilRoutable');
-  Object.assign(migrating.gateway, { groupWaits: () => ({ callMs: 0, holdMs: 600_000 }) });
+  Object.assign(migrating.gateway, { groupWaits: () => ({ callMs: 0, ownerWaitMs: 600_000 }) });
   source.set('a', 'there');
   phases.known = false;
   const responses = [
@@ -319,7 +319,7 @@ test('after a start, requests of every family wait for the phases, and are then 
 
 test('a write whose client has reset its connection during that wait is dropped', async () => {
   const untilRoutable = jest.spyOn(migrating.requests.interceptor, 'untilRoutable');
-  Object.assign(migrating.gateway, { groupWaits: () => ({ callMs: 0, holdMs: 600_000 }) });
+  Object.assign(migrating.gateway, { groupWaits: () => ({ callMs: 0, ownerWaitMs: 600_000 }) });
   phases.known = false;
   const socket = connect(migrating.http.port, '127.0.0.1');
   socket.write('PUT /v1/kv/cut/b HTTP/1.1\r\nHost: gateway\r\nContent-Length: 1\r\n\r\nx');

@@ -224,7 +224,7 @@ describeRealConsul('a placeholder', () => {
       Check: { Name: 'own', Status: 'passing' },
     });
     placeholder.record();
-    placeholder.hold();
+    placeholder.keepAlive();
     const attempts = (): number =>
       textOf(file('log')).match(/failed to sync remote state.*rate limit exceeded/g)?.length ?? 0;
     await until(() => attempts() >= 1);
@@ -301,18 +301,18 @@ describeRealConsul('a placeholder', () => {
   });
 
   test('is not kept alive by starts that keep failing, and is again once one has succeeded', async () => {
-    const isBeatenBy = async (hold: () => void): Promise<boolean> => {
+    const isBeatenBy = async (keepAlive: () => void): Promise<boolean> => {
       placeholder.release();
       await delay(200);
       const before = textOf(beatFile(file('')));
-      hold();
+      keepAlive();
       await delay(1500);
       return textOf(beatFile(file(''))) !== before;
     };
-    const start = (): void => placeholder.holdWhileStarting();
+    const start = (): void => placeholder.keepAliveWhileStarting();
     for (let failed = 0; failed < 5; failed += 1) start();
     expect(await isBeatenBy(start)).toBe(false);
-    expect(await isBeatenBy(() => placeholder.hold())).toBe(true);
+    expect(await isBeatenBy(() => placeholder.keepAlive())).toBe(true);
     expect(await isBeatenBy(start)).toBe(true);
   });
 

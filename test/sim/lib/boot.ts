@@ -28,7 +28,7 @@ export interface BootOptions {
 }
 
 const clusterId = '5eed5eed5eed5eed';
-const holdMs = 7000;
+const ownerWaitMs = 7000;
 
 /** What a gateway stores of membership for its next start. */
 interface Kept {
@@ -66,7 +66,7 @@ export function bootMachine(gateway: SimGateway, options: BootOptions): GatewayM
     profile: lanProfile,
     random: () => rng.float(),
     now: gateway.now,
-    holdMs,
+    ownerWaitMs,
     postponesLarge: true,
     ttlMsOf: options.ttlMsOf ?? (() => 0),
     newOrigin: () => rng.hex(32) as OriginId,

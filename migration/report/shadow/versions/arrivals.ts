@@ -28,7 +28,12 @@ export interface ArrivalsParts {
 const changesMax = 20_000;
 /** A change is kept for the reads whose comparison still waits. */
 const keptMs = 12_000;
-const [overdueMs, lateMs, awaitedMs] = [1000, 2000, 600_000];
+/** A report lists a change as overdue if it has not arrived after this time. */
+const overdueAfterMs = 1000;
+/** Replication that took longer than this to find a change may have skipped versions of it. */
+const lateReplicationMs = 2000;
+/** A change that has not arrived after this time is counted without waiting further. */
+const giveUpAfterMs = 600_000;
 
 /** Measures how long each change takes from its acknowledgement until this gateway can serve it, in every phase. */
 export class Arrivals {
@@ -83,7 +88,7 @@ export class Arrivals {
     if (skipped > 0) return this.feed.skip(skipped);
     const service = serviceOf({ kind, ix });
     // Replication that was late has seen only the last version of each entry. Consul's index bounds the others.
-    const unseen = atMs - sinceMs > lateMs ? Math.max(0, gap - 1) : 0;
+    const unseen = atMs - sinceMs > lateReplicationMs ? Math.max(0, gap - 1) : 0;
     this.feed.add({ kind, key, service, term, timeline, stamp, atMs, earlierMs: atMs - sinceMs, unseen });
   }
 
@@ -124,7 +129,7 @@ export class Arrivals {
     for (const [id, change] of this.#changes) {
       const { latestMs } = change;
       change.arrived = this.#arrivalOf(change);
-      const endMs = Math.max(latestMs, change.arrived?.[1] ?? latestMs + awaitedMs);
+      const endMs = Math.max(latestMs, change.arrived?.[1] ?? latestMs + giveUpAfterMs);
       if (endMs + keptMs < beforeMs && change.isCounted) this.#changes.delete(id);
       if (endMs > beforeMs || change.isCounted) continue;
       change.isCounted = true;
@@ -141,7 +146,7 @@ export class Arrivals {
     return this.changes
       .filter((change) => !change.isCounted && this.#arrivalOf(change) === undefined)
       .map((change) => this.#delayOf(change))
-      .filter(({ lowMs }) => lowMs >= overdueMs);
+      .filter(({ lowMs }) => lowMs >= overdueAfterMs);
   }
 
   #arrivalOf({ told, earliestMs, arrived }: Change): Change['arrived'] {

@@ -6,7 +6,7 @@ import { asSqliteError } from './errors.ts';
 import { schemaVersion } from './schema.ts';
 import type { OpenDatabase } from './open.ts';
 
-/** The length of SQLite's log, in pages, at which it is moved into the database. That holds the event loop for 3 ms at most. */
+/** The length of SQLite's log, in pages, at which it is moved into the database. That stalls the event loop for 3 ms at most. */
 const checkpointPagesDefault = 600;
 
 /** No commit can begin during the three flushes of a checkpoint. So after a flush this slow, the log may grow so many times as long. */

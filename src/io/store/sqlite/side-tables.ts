@@ -99,8 +99,8 @@ export class SqliteSideTables {
   /** Removes the oldest quarantined records beyond the limits. */
   #trimQuarantine(newest: number): void {
     this.#prepare('DELETE FROM quarantine WHERE id <= ?').run(newest - quarantineRowsMax);
-    const held = this.#prepare('SELECT coalesce(sum(length(value)), 0) FROM quarantine').pluck();
-    while ((held.get() as number) > quarantineBytesMax) {
+    const storedBytes = this.#prepare('SELECT coalesce(sum(length(value)), 0) FROM quarantine').pluck();
+    while ((storedBytes.get() as number) > quarantineBytesMax) {
       this.#prepare('DELETE FROM quarantine WHERE id = (SELECT min(id) FROM quarantine)').run();
     }
   }

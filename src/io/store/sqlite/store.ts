@@ -179,8 +179,8 @@ export class SqliteStore implements Store {
   headSeq(origin: number): number {
     // `origin > 0` lets SQLite use its index by dots.
     const sql = 'SELECT max(seq) FROM registers WHERE origin = ? AND origin > 0';
-    const held = this.#afterWrites(sql).pluck().get(origin) as number | null;
-    return Math.max(held ?? 0, Number(this.getMeta(`head-seq:${origin}`) ?? 0));
+    const existing = this.#afterWrites(sql).pluck().get(origin) as number | null;
+    return Math.max(existing ?? 0, Number(this.getMeta(`head-seq:${origin}`) ?? 0));
   }
 
   *byDots(origin: number, fromSeq: number, toSeq: number): Iterable<Row> {

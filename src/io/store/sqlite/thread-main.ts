@@ -56,7 +56,7 @@ function carryOut({ sql, shape, method, calls }: StatementRequest): unknown {
 function checkpoint(descriptor: number): void {
   for (let round = 0; round < 2; round++) {
     db?.pragma('wal_checkpoint(PASSIVE)');
-    // After a commit in between, SQLite leaves this to the next checkpoint, which would hold the event loop.
+    // After a commit in between, SQLite leaves this to the next checkpoint, which would stall the event loop.
     fsyncSync(descriptor);
   }
 }

@@ -349,7 +349,7 @@ describe('a difference that is not persistent', () => {
     await rig.reads(...Array.from({ length: 100 }, (_, at) => `/v1/kv/k/${at}`));
     const quiet = sumCells(rig.shadow.ownEvidence().cells);
     expect(quiet.noise).toEqual({ compared: 100, differed: 0, kinds: {} });
-    // Of every comparison the first reading is right; of the noise lane's three the second one is wrong for 20 keys.
+    // Of every comparison the first reading is right; of the three that measure noise the second one is wrong for 20 keys.
     const readings = new Map<string, number>();
     rig.source.tamper = (path, answer) => {
       const reading = (readings.get(path) ?? 0) + 1;

@@ -1,23 +1,26 @@
 import type { Clock } from '../../../src/kernel/clock.ts';
 
-const holdMsMax = 15_000;
+const waitMsMax = 15_000;
 const probeMs = 50;
 
 /**
- * Holds requests while the Consul server on this machine restarts. An open port is not enough: until the server has applied its log,
+ * Makes requests wait while the Consul server on this machine restarts. An open port is not enough: until the server has applied its log,
  * it refuses valid tokens and serves old data.
  */
-export class RestartHold {
+export class RestartWait {
   readonly #clock: Clock;
   readonly #readSelf: () => Promise<string>;
   readonly #isAwaited: () => boolean;
   readonly #stopping: AbortSignal;
-  /** Resolves when the hold is over. Undefined: requests may be sent. */
+  /** Resolves when the wait is over. Undefined: requests may be sent. */
   over: Promise<void> | undefined;
-  /** The last hold ran out, so requests fail at once until Consul responds. */
+  /** The last wait ran out, so requests fail at once until Consul responds. */
   #hasGivenUp = false;
 
-  /** `readSelf`: the body of `/v1/agent/self`, or ''. `isAwaited`: false once the gateway no longer follows this Consul. That ends a hold. */
+  /**
+   * `readSelf`: the body of `/v1/agent/self`, or ''. `isAwaited`: false once the gateway no longer follows this Consul. That ends a
+   * wait.
+   */
   constructor(
     clock: Clock,
     readSelf: () => Promise<string>,
@@ -30,7 +33,7 @@ export class RestartHold {
     this.#stopping = stopping;
   }
 
-  /** To be called when a connection was refused or has broken. Returns whether requests are held. */
+  /** To be called when a connection was refused or has broken. Returns whether requests wait. */
   begin(): boolean {
     if (this.#hasGivenUp || !this.#isAwaited()) return false;
     this.over ??= this.#untilBack().finally(() => (this.over = undefined));
@@ -42,7 +45,7 @@ export class RestartHold {
   }
 
   async #untilBack(): Promise<void> {
-    const dueMs = this.#clock.monoMs() + holdMsMax;
+    const dueMs = this.#clock.monoMs() + waitMsMax;
     while (this.#isAwaited() && !hasAppliedLog(await this.#readSelf())) {
       this.#hasGivenUp = this.#clock.monoMs() > dueMs || this.#stopping.aborted;
       if (this.#hasGivenUp) return;
