@@ -11,7 +11,7 @@ import { until } from '../../test/support/until.ts';
 import { holderPlaceAt } from './clients/go-holders.ts';
 import { type Drill, log, lostInStall, type Scene } from './drill.ts';
 
-// The table of docs/consistency.md: when a holder that is cut off gives up its lock, and when a successor gets it.
+// The table of docs/development/indexes-and-locks.md: when a holder that is cut off gives up its lock, and when a successor gets it.
 
 /** Longer than the owner in another region waits before it frees a lock. */
 const cutMs = 70_000;

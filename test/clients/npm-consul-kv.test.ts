@@ -159,7 +159,7 @@ describeServers('npm consul: keys, transactions and sessions', (server) => {
 
   test('an unknown session is refused with the words that clients look for', async () => {
     const id = '6e4bba3d-1d0e-4e6f-9d3e-3a1f2a6b8f00';
-    // A newer Consul has these words first: see docs/compatibility.md.
+    // A newer Consul has these words first: see docs/development/conformance.md.
     const prefix = server.kind === 'Consul' ? '(raft apply failed: )?' : '';
     await expect(set({ key: 'unknown/session', value: 'x', acquire: id })).rejects.toMatchObject({
       statusCode: 500,

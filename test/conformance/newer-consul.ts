@@ -1,5 +1,5 @@
 // The recordings are those of Consul 1.21.4, the version that gateways report. This is what a real Consul from just after 1.22.0
-// answers in another way. docs/compatibility.md lists it.
+// answers in another way. docs/development/conformance.md lists it.
 
 export const changesSinceRecordings: readonly { readonly what: string; readonly problem: RegExp }[] = [
   {

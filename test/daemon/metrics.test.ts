@@ -40,7 +40,7 @@ test('every metric of a gateway says what it is, under its kind', async () => {
       [...text.matchAll(pattern)].map(([, name = '']) => name);
     const ofGossip = namesIn(/^## Of gossip$[^#]+/m.exec(docs)?.[0] ?? '', /`(\w+)`/g);
     const dotted = [
-      ...namesIn(docs, /^\| `([\w.-]+)` \|/gm),
+      ...namesIn(docs, /`([\w.-]+)`/g),
       ...ofGossip
         .flatMap((name) => [name, name.replace('lan_', 'wan_')])
         .map((name) => `grapevine.gossip.${name}`),

@@ -8,6 +8,7 @@ import { parseSource, type ConfigFormat } from '../../compat/config/config-sourc
 import { decodeFragment } from '../../compat/config/decode-fragment.ts';
 import { routeTable } from '../../compat/routes/table.ts';
 import { defaultThresholds } from '../../migration/report/thresholds.ts';
+import { keyTexts } from '../../scripts/configuration-texts.ts';
 import { projectRoot } from '../support/agent-process.ts';
 import { currentPages } from '../support/manual.ts';
 import { describeNeeding } from '../support/tools.ts';
@@ -159,12 +160,12 @@ function amountOf(number = '', unit = ''): number {
 }
 
 test('a figure in brackets behind a key of the configuration or of the thresholds is its default', () => {
-  const reference = readFileSync(join(root, 'docs/configuration.md'), 'utf8');
   const defaults: readonly (readonly [string, unknown])[] = [
     ...Object.entries({ ...defaultThresholds.gate, ...defaultThresholds.diff }),
-    ...[...reference.matchAll(/^\| `([\w.]+)` \|[^|]+\| `([\d.]+)([a-z]*)`/gm)].map(
-      ([, key = '', number, unit]) => [key, amountOf(number, unit)] as const,
-    ),
+    ...Object.entries(keyTexts).flatMap(([key, [, byDefault]]) => {
+      const [, number, unit] = /^`([\d.]+)([a-z]*)`/.exec(byDefault) ?? [];
+      return number === undefined ? [] : [[key, amountOf(number, unit)] as const];
+    }),
   ];
   let compared = 0;
   const named = problems(/`([\w.]+)`\s\(([\d.]+) ?([\w%]*)[);]/g, ([text, key, number, unit]) => {

@@ -26,6 +26,11 @@ test('the README lists every page for users, and CONTRIBUTING.md every other pag
   expect(unlisted('CONTRIBUTING.md', developmentPages())).toEqual([]);
 });
 
+test('the pages for users have at most 45,000 words together, as `wc -w` counts them', () => {
+  const words = usersPages().flatMap((page) => readFileSync(join(root, page), 'utf8').match(/\S+/g) ?? []);
+  expect(words.length).toBeLessThanOrEqual(45_000);
+});
+
 function leadsSomewhere(from: string, to: string): boolean {
   const [path = '', heading] = to.split('#');
   const page = path === '' ? from : join(dirname(from), path);

@@ -18,7 +18,7 @@ import type { HttpAnswer } from './lib/sim-http.ts';
 import { atSite, type Site } from './lib/site.ts';
 import { ap, creating, eu, ThreeRegions, us } from './lib/three-regions.ts';
 
-// The table of docs/consistency.md, in virtual time. `npm run drills -- holders-` measures it with processes, beside Consul.
+// The table of docs/development/indexes-and-locks.md, in virtual time. `npm run drills -- holders-` measures it with processes, beside Consul.
 
 type Ask = (...request: Parameters<HolderPlace['ask']>) => Promise<HttpAnswer>;
 

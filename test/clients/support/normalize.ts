@@ -27,7 +27,7 @@ function normalizedText(text: string, agent: AgentProcess): string {
       .replaceAll(/, consul-version=[\d.]+/g, '')
       .replaceAll(/(to index |at index )\d+/g, '$1<index>')
       .replaceAll(/(leader +true +3 +)\d+/g, '$1<index>')
-      // Two differences that docs/compatibility.md names: the beginning of this text, and tags for features.
+      // Two differences that docs/development/conformance.md names: the beginning of this text, and tags for features.
       .replaceAll('raft apply failed: ', '')
       .replaceAll(',ft_si=1', '')
       .replaceAll(/[ \t]+/g, ' ')

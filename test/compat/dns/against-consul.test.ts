@@ -277,7 +277,7 @@ describeRealConsul('DNS compared with a real Consul', () => {
       );
     }, 120_000);
 
-    // A current Consul limits the records behind a CNAME otherwise than 1.8 (docs/compatibility.md).
+    // A current Consul limits the records behind a CNAME otherwise than 1.8 (docs/development/conformance.md).
     describeOlderConsul(
       'as in Consul 1.8',
       () => {

@@ -110,7 +110,7 @@ describeRealConsul('whatever Consul accepts', () => {
     await source?.close();
   });
 
-  test('is named by the plan if it cannot be copied, and only for a reason that compatibility.md lists', async () => {
+  test('is named by the plan if it cannot be copied, and only for a reason that migration.md lists', async () => {
     const named = async (): Promise<readonly string[]> => {
       const { leftBehind, access } = await gateway.json<Plan>('/v1/grapevine/migration/plan');
       expect([...leftBehind, ...access].filter((line) => /will lose|may fail/.test(line))).toEqual([]);

@@ -43,7 +43,7 @@ export const dataKinds: Readonly<Record<string, DataKind>> = {
   },
 };
 
-/** A `?cas=` may return false if the server that showed the index is silent for this long (docs/migration.md). */
+/** A `?cas=` may return false if the server that showed the index is silent for this long (docs/development/indexes-and-locks.md). */
 const silentMs = 2000;
 
 /** The only writer of some data, behind a load balancer: each of its requests goes to another server than the last. */

@@ -119,7 +119,7 @@ test('100 clean pairs with deploys, queues, contended locks, new hosts and servi
     fleet.deregister('night');
     fleet.send({ ...call, got: 'empty' }, some());
     fleet.send({ ...lookUp, got: 'NXDOMAIN' }, some());
-    // Before the copy, only the report can ask whether a service is registered (docs/report.md).
+    // Before the copy, only the report can ask whether a service is registered (docs/development/report-internals.md).
     if (fleet.phase === 'passthrough' || fleet.phase === 'mirror') fleet.unregistered.add('night');
     else fleet.register('night');
     fleet.lock('locks/leader');

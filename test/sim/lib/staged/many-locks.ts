@@ -4,7 +4,7 @@ import { authorityOf } from '../../../../src/state/migration/phases.ts';
 import { entryAt } from '../leaders.ts';
 import type { Stage } from './stage.ts';
 
-/** As docs/migration.md promises. */
+/** As docs/development/migration-internals.md promises. */
 const pausedLocksMax = 100;
 const keysPerTransaction = 60;
 
