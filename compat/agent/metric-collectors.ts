@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 import { connect, isIPv6, type Socket } from 'node:net';
 import type { Logger } from '../../src/kernel/logger.ts';
 import { flatMetricName } from './flat-metric-name.ts';
-import type { Measurement, MetricSink } from './metric-sink.ts';
+import type { MetricSink, PushedSeries } from './metric-sink.ts';
 import type { CollectorConfig } from '../config/agent-config.ts';
 import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
 
@@ -28,7 +28,7 @@ const complaintMs = 60_000;
 /** The collectors of `telemetry`, as one. Undefined where none is configured. */
 export function openCollectors(collectors: readonly CollectorConfig[], log: Logger): MetricSink | undefined {
   if (collectors.length === 0) return undefined;
-  const sinks = collectors.map((collector) => {
+  const sinks = collectors.map((collector): MetricSink => {
     const { kind, host, port, tags } = collector;
     let complainedMs = -Infinity;
     const onError = (error: Error): void => {
@@ -39,29 +39,37 @@ export function openCollectors(collectors: readonly CollectorConfig[], log: Logg
     };
     const open = kind === 'statsite' ? tcpSender : udpSender;
     const write = inPackets(open(host, port, onError));
-    return (measurement: Measurement): void =>
-      write(kind === 'dogstatsd' ? taggedLine(measurement, tags) : flatLine(measurement));
+    return (series) => {
+      const [head, tail] = kind === 'dogstatsd' ? taggedLine(series, tags) : flatLine(series);
+      return (value) => write(head + value + tail);
+    };
   });
-  return (measurement) => {
-    for (const sink of sinks) sink(measurement);
+  return (series) => {
+    const senders = sinks.map((sink) => sink(series));
+    return (value) => {
+      for (const send of senders) send(value);
+    };
   };
 }
 
 const typeOf = { gauge: 'g', counter: 'c', sample: 'ms' } as const;
 
+/** The text before and after a value. */
+type Line = readonly [head: string, tail: string];
+
 /** Values of labels follow the name, each after a dot. */
-function flatLine({ kind, hostName, value, labels }: Measurement): string {
-  return `${flatMetricName(hostName, labels)}:${value}|${typeOf[kind]}`;
+function flatLine({ kind, hostName, labels }: PushedSeries): Line {
+  return [`${flatMetricName(hostName, labels)}:`, `|${typeOf[kind]}\n`];
 }
 
 /** Labels are tags. DogStatsD knows itself which machine it is on. */
-function taggedLine({ kind, name, value, labels }: Measurement, tags: readonly string[]): string {
+function taggedLine({ kind, name, labels }: PushedSeries, tags: readonly string[]): Line {
   const all = [
     ...tags,
     ...Object.entries(labels).map(([label, text]) => `${label}:${text.replaceAll(/[ :|,\n]/g, '_')}`),
   ];
   const tail = all.length === 0 ? '' : `|#${all.join(',')}`;
-  return `${flatMetricName(name, {})}:${value}|${typeOf[kind]}${tail}`;
+  return [`${flatMetricName(name, {})}:`, `|${typeOf[kind]}${tail}\n`];
 }
 
 /** Joins lines that come within a moment. */
@@ -75,8 +83,8 @@ function inPackets(send: (packet: string) => void): (line: string) => void {
     packet = '';
   };
   return (line) => {
-    if (packet.length + line.length >= bytesMax) flush();
-    packet += `${line}\n`;
+    if (packet.length + line.length > bytesMax) flush();
+    packet += line;
     timer ??= setTimeout(flush, flushMs);
   };
 }

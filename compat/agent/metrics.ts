@@ -3,7 +3,7 @@ import type { JsonObject, JsonValue } from '../wire/go-json.ts';
 import { flatMetricName } from './flat-metric-name.ts';
 import { Counter, Timings, type MetricLabels } from './metric-series.ts';
 import type { MetricsPort } from './agent-port.ts';
-import type { MetricSink } from './metric-sink.ts';
+import type { MetricSink, SendValue } from './metric-sink.ts';
 import { metricText } from './metric-texts/all.ts';
 import { prometheusText } from './prometheus-text.ts';
 
@@ -98,10 +98,7 @@ export class Metrics implements MetricsPort {
   }
 
   timings(name: string, labels: MetricLabels = {}): Timings {
-    const timings = new Timings(
-      labels,
-      this.isPushed ? (ms) => this.send('sample', name, ms, labels) : undefined,
-    );
+    const timings = new Timings(labels, this.sender('sample', name, labels));
     into(this.#timings, name, timings);
     return timings;
   }
@@ -131,12 +128,20 @@ export class Metrics implements MetricsPort {
     into(this.#gauges, name, read);
   }
 
-  /** Sends a value to the collectors alone. */
-  send(kind: 'counter' | 'sample', name: string, value: number, labels: MetricLabels = {}): void {
+  /**
+   * Returns how to send values to the collectors alone; undefined where there is none. A hot path keeps the result, so that the name
+   * is formatted once, and filtered once for each configuration.
+   */
+  sender(kind: 'counter' | 'sample', name: string, labels: MetricLabels = {}): SendValue | undefined {
     const fullName = this.#fullName(name);
-    if (this.#isShown(fullName)) {
-      this.#options.sink?.({ kind, name: fullName, hostName: fullName, value, labels });
-    }
+    const send = this.#options.sink?.({ kind, name: fullName, hostName: fullName, labels });
+    if (send === undefined) return undefined;
+    let [judgedBy, isSelected]: [MetricFilter | undefined, boolean] = [undefined, true];
+    return (value) => {
+      const filter = this.#options.filter?.();
+      if (filter !== judgedBy) [judgedBy, isSelected] = [filter, this.#isShown(fullName)];
+      if (isSelected) send(value);
+    };
   }
 
   /** Sends the collectors all gauges, and what was counted since the last call. */
@@ -147,14 +152,14 @@ export class Metrics implements MetricsPort {
     for (const [name, gauges] of this.#shown(this.#gauges)) {
       const hostName = this.#withHostname(name);
       for (const { value, labels } of gauges.flatMap((read) => read())) {
-        sink({ kind: 'gauge', name, hostName, value, labels });
+        sink({ kind: 'gauge', name, hostName, labels })(value);
       }
     }
     for (const [name, counters] of this.#shown(this.#counters)) {
       for (const counter of counters) {
         const value = counter.take();
         if (value > 0 && !counter.isSampled) {
-          sink({ kind: 'counter', name, hostName: name, value, labels: counter.labels });
+          sink({ kind: 'counter', name, hostName: name, labels: counter.labels })(value);
         }
       }
     }

@@ -1,19 +1,13 @@
 import type { RequestTimes } from '../http/records/request-log.ts';
 import type { Route } from '../routes/route.ts';
+import type { SendValue } from './metric-sink.ts';
 import type { Counter } from './metric-series.ts';
 import type { Durations, Metrics } from './metrics.ts';
 
-const paths = new WeakMap<Route, { readonly label: string; readonly dotted: string }>();
-
 /** A path in Consul's metrics is without the first slash. For the others a label has underscores, and a name has dots. */
 function pathsOf(route: Route): { readonly label: string; readonly dotted: string } {
-  let known = paths.get(route);
-  if (known === undefined) {
-    const path = route.path.slice(1);
-    known = { label: path.replaceAll('/', '_'), dotted: path.replace(/\/$/, '/_').replaceAll('/', '.') };
-    paths.set(route, known);
-  }
-  return known;
+  const path = route.path.slice(1);
+  return { label: path.replaceAll('/', '_'), dotted: path.replace(/\/$/, '/_').replaceAll('/', '.') };
 }
 
 /** Questions for the instances of a service, which Consul counts by its name. */
@@ -24,49 +18,55 @@ const serviceQueries: Readonly<Record<string, string>> = {
 
 const renewalPath = '/v1/session/renew/';
 
+/** Where the times of one route and method go. */
+interface RequestSeries {
+  readonly durations: readonly Durations[];
+  readonly samples: readonly SendValue[];
+}
+
 /** Times requests, if Prometheus or a collector gets the result. */
 export function timedRequests(metrics: Metrics): RequestTimes {
-  const byRoute = new Map<Route, Map<string, readonly Durations[]>>();
-  const seriesOf = (route: Route, method: string): readonly Durations[] => {
+  const byRoute = new Map<Route, Map<string, RequestSeries>>();
+  const seriesOf = (route: Route, method: string): RequestSeries => {
     const known = byRoute.get(route)?.get(method);
-    // A client chooses the method, so only those of the route get a series.
-    if (known !== undefined || !Object.hasOwn(route.methods, method)) return known ?? [];
-    const series = [
+    if (known !== undefined) return known;
+    // A client chooses the method, so only those of the route get a series that is kept.
+    if (!Object.hasOwn(route.methods, method)) return { durations: [], samples: samplesOf(metrics, route, method) };
+    const durations = [
       metrics.durations('api.http', { method, path: pathsOf(route).label }),
       ...(route.path === renewalPath ? [metrics.durations('session.renew')] : []),
     ];
-    byRoute.set(route, (byRoute.get(route) ?? new Map<string, readonly Durations[]>()).set(method, series));
+    const series = { durations, samples: samplesOf(metrics, route, method) };
+    byRoute.set(route, (byRoute.get(route) ?? new Map<string, RequestSeries>()).set(method, series));
     return series;
   };
   return {
     wanted: () => metrics.isPushed || metrics.isScraped,
-    add: (endpoint, method, ms) => {
+    add: ({ route, rest }, method, ms) => {
       // A light agent forwards this request, and its gateway times it.
-      if (endpoint.route.path === '') return;
-      for (const durations of seriesOf(endpoint.route, method)) {
-        durations.count += 1;
-        durations.sumMs += ms;
+      if (route.path === '') return;
+      const { durations, samples } = seriesOf(route, method);
+      for (const each of durations) {
+        each.count += 1;
+        each.sumMs += ms;
       }
-      if (metrics.isPushed) sampleRequest(metrics, endpoint, method, ms);
+      if (!metrics.isPushed) return;
+      // All digits of a double would take a quarter of each packet.
+      for (const send of samples) send(Math.round(ms * 1000) / 1000);
+      const query = serviceQueries[route.path];
+      if (query !== undefined) metrics.sender('counter', query, { service: rest })?.(1);
     },
   };
 }
 
-/** Sends collectors how long a request took, under the names of Consul since 1.9 and of those before 1.13. */
-function sampleRequest(
-  metrics: Metrics,
-  { route, rest }: { readonly route: Route; readonly rest: string },
-  method: string,
-  tookMs: number,
-): void {
-  // All digits of a double would take a quarter of each packet.
-  const ms = Math.round(tookMs * 1000) / 1000;
+/** Collectors get the time of a request under the names of Consul since 1.9, and under those before 1.13. */
+function samplesOf(metrics: Metrics, route: Route, method: string): readonly SendValue[] {
   const { label, dotted } = pathsOf(route);
-  metrics.send('sample', 'api.http', ms, { method, path: label });
-  metrics.send('sample', `http.${method}.${dotted}`, ms);
-  if (route.path === renewalPath) metrics.send('sample', 'session.renew', ms);
-  const query = serviceQueries[route.path];
-  if (query !== undefined) metrics.send('counter', query, 1, { service: rest });
+  return [
+    metrics.sender('sample', 'api.http', { method, path: label }),
+    metrics.sender('sample', `http.${method}.${dotted}`),
+    route.path === renewalPath ? metrics.sender('sample', 'session.renew') : undefined,
+  ].filter((send) => send !== undefined);
 }
 
 /**

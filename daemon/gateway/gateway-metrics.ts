@@ -75,12 +75,13 @@ const pushMs = 1000;
 function startPushing(metrics: Metrics): () => void {
   let runs = 0;
   let pausedNs = 0;
+  const sendPause = metrics.sender('sample', 'runtime.gc_pause_ns');
   const pauses = new PerformanceObserver((list) => {
     for (const { duration } of list.getEntries()) {
       const ns = duration * 1e6;
       runs += 1;
       pausedNs += ns;
-      metrics.send('sample', 'runtime.gc_pause_ns', ns);
+      sendPause?.(ns);
     }
   });
   pauses.observe({ entryTypes: ['gc'] });

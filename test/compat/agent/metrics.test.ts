@@ -3,7 +3,7 @@ import * as fc from 'fast-check';
 import { Timings } from '../../../compat/agent/metric-series.ts';
 import { Metrics, type MetricsOptions } from '../../../compat/agent/metrics.ts';
 import { processMetrics } from '../../../compat/agent/process-metrics.ts';
-import { countedRequests } from '../../../compat/agent/request-metrics.ts';
+import { countedRequests, timedRequests } from '../../../compat/agent/request-metrics.ts';
 import { timedWrites } from '../../../compat/agent/write-metrics.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { renderJson } from '../../../compat/wire/go-json.ts';
@@ -265,4 +265,23 @@ describe('counting', () => {
       { Name: 'consul.session.apply', Count: 1, Sum: 3 },
     ]);
   });
+});
+
+test('the names of a request are formatted once for collectors, and a reloaded filter still applies', () => {
+  const [formatted, sent]: [string[], string[]] = [[], []];
+  let filter = { allowedPrefixes: [], blockedPrefixes: [] as string[], filterDefault: true };
+  const { metrics } = metricsAt({
+    filter: () => filter,
+    sink: ({ name }) => {
+      formatted.push(name);
+      return (value) => void sent.push(`${name}:${value}`);
+    },
+  });
+  const times = timedRequests(metrics);
+  const endpoint = { route: must(routeTable.find(({ path }) => path === '/v1/kv/')), rest: 'a' };
+  times.add(endpoint, 'GET', 1);
+  filter = { ...filter, blockedPrefixes: ['consul.http'] };
+  times.add(endpoint, 'GET', 2);
+  expect(formatted).toEqual(['consul.api.http', 'consul.http.GET.v1.kv._']);
+  expect(sent).toEqual(['consul.api.http:1', 'consul.http.GET.v1.kv._:1', 'consul.api.http:2']);
 });
