@@ -31,7 +31,8 @@ export function timedRequests(metrics: Metrics): RequestTimes {
     const known = byRoute.get(route)?.get(method);
     if (known !== undefined) return known;
     // A client chooses the method, so only those of the route get a series that is kept.
-    if (!Object.hasOwn(route.methods, method)) return { durations: [], samples: samplesOf(metrics, route, method) };
+    if (!Object.hasOwn(route.methods, method))
+      return { durations: [], samples: samplesOf(metrics, route, method) };
     const durations = [
       metrics.durations('api.http', { method, path: pathsOf(route).label }),
       ...(route.path === renewalPath ? [metrics.durations('session.renew')] : []),

@@ -84,6 +84,8 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
 }
 
 function sampleQuestion(metrics: Metrics, node: string): NonNullable<DnsServerOptions['onAnswered']> {
-  const [reverse, forward] = ['dns.ptr_query', 'dns.domain_query'].map((name) => metrics.sender('sample', name, { node }));
+  const [reverse, forward] = ['dns.ptr_query', 'dns.domain_query'].map((name) =>
+    metrics.sender('sample', name, { node }),
+  );
   return ({ name }, ms) => (/\.arpa\.?$/i.test(name) ? reverse : forward)?.(ms);
 }

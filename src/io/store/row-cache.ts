@@ -4,8 +4,8 @@ import { RegisterMap } from './register-map.ts';
 /** Memory of an entry without its key and value, in bytes. Guess. */
 const entryBytes = 300;
 
-/** Rows with larger values are not cached: reading them again is cheaper. Guess. */
-const valueBytesMax = 2048;
+/** Rows with larger values are not cached, because a few of them would displace all others. */
+const valueBytesMax = 16 * 1024;
 
 /** The rollback of more writes than this empties the cache. */
 const undoneMax = 4096;
