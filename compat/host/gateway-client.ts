@@ -32,7 +32,7 @@ import { framedHeaders, type UpstreamRequest } from '../proxy/upstream-request.t
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { addressesOf, lookup } from '../../src/io/host/lookup.ts';
 import { upgradeAdvice } from '../../src/swim/member.ts';
-import { signOfLife } from '../wire/signs-of-life.ts';
+import { priorityOf } from '../wire/priority-requests.ts';
 
 /** 256 events and the blocked entries of a host are far less. */
 const answerBytesMax = 4 * 1024 * 1024;
@@ -44,14 +44,14 @@ const keepAliveMs = 15_000;
 
 /**
  * Connections to gateways. The protocol has one of its own, so that clients' requests never delay a heartbeat. Those requests
- * share three multiplexed connections: for blocking queries, for signs of life, and for the rest. Long uploads, and all requests
+ * share three multiplexed connections: for blocking queries, for priority requests, and for the rest. Long uploads, and all requests
  * through a proxy, take ordinary connections.
  */
 export class GatewayClient implements GatewayCalls {
   #pools = newPools({});
   readonly #versions = new ReceivedVersions();
   /** The gateways that have responded, with the connections to them. */
-  readonly #multiplexed = new Map<string, Partial<Record<ConnectionKind | 'signs', MultiplexClient>>>();
+  readonly #multiplexed = new Map<string, Partial<Record<ConnectionKind | 'priority', MultiplexClient>>>();
   /** What carries clients' requests now, with the gateway at its other end. */
   readonly #carriers = new Map<Socket | http.ClientRequest, string>();
 
@@ -101,8 +101,8 @@ export class GatewayClient implements GatewayCalls {
     const connectionKind = request.blocksMs === undefined ? 'short' : 'blocking';
     // On a slow link, a renewal would wait behind the megabytes of other responses.
     const use =
-      connectionKind === 'short' && signOfLife(request.method, request.path) !== undefined
-        ? 'signs'
+      connectionKind === 'short' && priorityOf(request.method, request.path) !== undefined
+        ? 'priority'
         : connectionKind;
     const existing = connections[use];
     return (
@@ -113,7 +113,7 @@ export class GatewayClient implements GatewayCalls {
   /** Blocking queries can wait for their connection. */
   async prepare(gateway: string, present: string, msMax: number): Promise<void> {
     const [connections, used] = [this.#multiplexed.get(gateway), this.#multiplexed.get(present)];
-    const opening = (['short', 'signs'] as const).flatMap((use) => {
+    const opening = (['short', 'priority'] as const).flatMap((use) => {
       if (connections === undefined || used?.[use] === undefined || connections[use]?.isUsable === true)
         return [];
       return (connections[use] = this.#connect(gateway, 'short')).settled;

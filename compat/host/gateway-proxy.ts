@@ -15,7 +15,7 @@ import { OwnWrites } from './own-writes.ts';
 import { settingsHeader, settingsText, type HostSettings } from '../light/host-settings.ts';
 import { connectionSilenceMsMax } from '../http/multiplex/silence.ts';
 import { isRateRefusal } from '../http/request/request-limits.ts';
-import { signOfLife } from '../wire/signs-of-life.ts';
+import { priorityOf } from '../wire/priority-requests.ts';
 import { backoffMs } from '../../src/kernel/backoff.ts';
 import { wholeBody } from '../proxy/bodies.ts';
 
@@ -161,8 +161,8 @@ export class GatewayProxy {
       const value = request.header(name);
       if (value !== undefined) headers[name] = value;
     }
-    const sign = signOfLife(method, path);
-    const isPatient = blocksMs !== undefined || sign === 'renewal' || sign === 'monitor';
+    const priority = priorityOf(method, path);
+    const isPatient = blocksMs !== undefined || priority === 'renewal' || priority === 'monitor';
     if (cached?.isKept !== true) journey.waits = isPatient ? 'always' : 'while-silent';
     try {
       let { body } = given;

@@ -6,7 +6,7 @@ import { connectTarget, Frame, Frames, connectionKinds, parseHead, type RequestH
 import { MultiplexedResponse, RequestSocket, type ResponseChannel } from './response.ts';
 import { SentVersions } from './versions.ts';
 import type { Serve } from '../exchange.ts';
-import { signOfLife } from '../../wire/signs-of-life.ts';
+import { priorityOf } from '../../wire/priority-requests.ts';
 
 /** The open requests of one address may take this much memory for each kind of connection: about 15,000 blocking queries. */
 const openBytesMax = 64 * 1024 * 1024;
@@ -20,7 +20,7 @@ export class MultiplexServer {
   readonly #serve: Serve;
   readonly #versions = new SentVersions();
   readonly #connections = new Set<Frames>();
-  /** By kind of connection and address. Signs of life count apart. */
+  /** By kind of connection and address. Priority requests count apart. */
   readonly #openBytes = new Map<string, number>();
 
   constructor(serve: Serve) {
@@ -38,8 +38,8 @@ export class MultiplexServer {
       if (!isRequestHead(parsed) || open.has(id)) return void socket.destroy();
       const [method, target, headers, base] = parsed;
       const response = new MultiplexedResponse(channel, id, method === 'GET' ? base : undefined);
-      const isSign = signOfLife(method, target) !== undefined;
-      const client = `${connectionKind} ${isSign} ${remoteAddress}`;
+      const hasPriority = priorityOf(method, target) !== undefined;
+      const client = `${connectionKind} ${hasPriority} ${remoteAddress}`;
       const bytes = requestBytes + head.length + body.length;
       if (!this.#take(client, bytes)) return refuse(response);
       open.set(id, response);

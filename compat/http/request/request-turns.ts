@@ -1,6 +1,6 @@
 // Keeps the rounds of the event loop short, however many requests arrive.
 //
-// Requests begin only while the round's slice lasts. The rest wait for later rounds, where their clients take turns. Signs of life
+// Requests begin only while the round's slice lasts. The rest wait for later rounds, where their clients take turns. Priority requests
 // have a slice and a queue of their own, and do not wait for new connections to be accepted. Blocking queries have their own too,
 // since one change brings thousands back at once.
 
@@ -10,7 +10,7 @@ import { Slice, type EventLoop } from '../../../src/kernel/scheduler.ts';
 import { acceptingLoop, nodeLoop } from '../../../src/runtime/scheduler.ts';
 import { clientKey } from '../../wire/client-key.ts';
 import { nodeHeader } from '../../wire/http.ts';
-import { signOfLife } from '../../wire/signs-of-life.ts';
+import { priorityOf } from '../../wire/priority-requests.ts';
 import type { HttpRequest } from '../exchange.ts';
 
 /** The count also bounds the work that a request causes in later rounds. */
@@ -18,13 +18,13 @@ const [sliceMs, sliceRequests] = [4, 256];
 
 export class RequestTurns {
   readonly #accepting: AcceptingLoop;
-  readonly #signsOfLife: SlicedQueue;
+  readonly #priority: SlicedQueue;
   readonly #blocking: SlicedQueue;
   readonly #others: SlicedQueue;
 
   constructor(loop = nodeLoop, accepting = acceptingLoop) {
     this.#accepting = accepting;
-    this.#signsOfLife = new SlicedQueue(loop);
+    this.#priority = new SlicedQueue(loop);
     this.#blocking = new SlicedQueue(accepting);
     this.#others = new SlicedQueue(accepting);
   }
@@ -36,9 +36,9 @@ export class RequestTurns {
 
   /** Calls `begin` now if this round has room, and otherwise in the client's turn. */
   run({ method = '', url = '', headers, socket }: HttpRequest, token: string, begin: () => void): void {
-    const sign = signOfLife(method, url);
+    const priority = priorityOf(method, url);
     const queue =
-      sign !== undefined ? this.#signsOfLife : url.includes('index=') ? this.#blocking : this.#others;
+      priority !== undefined ? this.#priority : url.includes('index=') ? this.#blocking : this.#others;
     if (queue.tryEnter()) return begin();
     const client = clientKey(
       headers[nodeHeader],
@@ -46,7 +46,7 @@ export class RequestTurns {
       socket.remoteAddress ?? '',
       token,
     );
-    return queue.waiting.add(`${sign ?? method} ${client}`, begin);
+    return queue.waiting.add(`${priority ?? method} ${client}`, begin);
   }
 }
 

@@ -25,7 +25,7 @@ export interface ConnectionSharesOptions {
 const connectionsMax = 10_000;
 /** More requests at once would only wait inside Consul, where clients do not take turns. */
 export const requestsMax = 256;
-/** Fewer places could not be divided among the signs of life and the rest. */
+/** Fewer places could not be divided among the priority requests and the rest. */
 const requestsMin = 10;
 const consulsDefaultLimit = 200;
 const [readEveryMs, readAgainMs] = [60_000, 5000];

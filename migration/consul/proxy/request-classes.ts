@@ -1,8 +1,8 @@
 import { queryParts, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
-import { signOfLife } from '../../../compat/wire/signs-of-life.ts';
+import { priorityOf } from '../../../compat/wire/priority-requests.ts';
 
 /**
- * The kinds of requests that get stuck for different reasons, the most urgent first. Beside the signs of life:
+ * The kinds of requests that get stuck for different reasons, the most urgent first. Beside the priority requests:
  *
  * - `read` and `write` wait while Consul has no leader, and `stale` does not;
  * - `long`: lists and other requests that may take seconds when all is well;
@@ -39,16 +39,16 @@ const lengthy = /^\/v1\/(snapshot|query\/.*\/execute|agent\/(monitor|metrics\/st
 export function turnOf(request: UpstreamRequest, datacenter: string): Turn {
   const { method, path, client = '' } = request;
   const other = otherDatacenterOf(path, datacenter);
-  const sign = signOfLife(method, path);
+  const priority = priorityOf(method, path);
   if (other !== undefined)
-    return { requestClass: 'abroad', client: sign === undefined ? other : `${other} ${sign}` };
+    return { requestClass: 'abroad', client: priority === undefined ? other : `${other} ${priority}` };
   // The stale look-up of a token stands in for one that waits for a leader.
   const isRead = method === 'GET' || isReadingTxn(request);
   const isStale = isRead && /[?&]stale\b/.test(path);
   // Any consistent watch of a prefix looks like the monitor of a semaphore, however large the prefix is.
-  if (sign === 'monitor' && !isStale && lists.test(path))
-    return { requestClass: sign, client: `list ${client}`, list: 'monitor' };
-  if (sign !== undefined && !isStale) return { requestClass: sign, client };
+  if (priority === 'monitor' && !isStale && lists.test(path))
+    return { requestClass: priority, client: `list ${client}`, list: 'monitor' };
+  if (priority !== undefined && !isStale) return { requestClass: priority, client };
   // These queries wait for minutes, so all of them together count as one client.
   if (request.blocksMs !== undefined) return { requestClass: 'long', client: 'blocking' };
   const isUpload = request.body !== undefined && !(request.body instanceof Uint8Array);

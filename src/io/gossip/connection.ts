@@ -138,7 +138,7 @@ export class Connection {
     return frame.length;
   }
 
-  /** Asks the other side for a sign of life, once until something is received. */
+  /** Pings the other side, once until something is received. */
   ping(): void {
     if (this.pingedAtMs < Infinity) return;
     this.pingedAtMs = performance.now();

@@ -55,7 +55,7 @@ export interface TransportOptions {
   /** Time that an accepted connection has for its hello: 5 s by default. */
   readonly greetingMsMax?: number | undefined;
   /**
-   * After this time, 5 s by default, a silent stream is asked for a sign of life; it is closed after three times as
+   * After this time, 5 s by default, a silent stream is pinged; it is closed after three times as
    * long.
    */
   readonly silenceMsMax?: number | undefined;

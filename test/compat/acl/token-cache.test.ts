@@ -292,7 +292,7 @@ test('a token that is deleted while its look-up hangs does not get its last resu
   expect(await Promise.race([asked, new Promise((resolve) => setImmediate(resolve, 'waits'))])).toBe('waits');
 });
 
-test('a crowd of new tokens is looked up 16 at a time, and neither a sign of life nor a known token waits behind it', async () => {
+test('a crowd of new tokens is looked up 16 at a time, and neither a priority request nor a known token waits behind it', async () => {
   const cache = cacheWith('extend-cache');
   store.tokens.set('known', plain);
   await cache.resolve('known');

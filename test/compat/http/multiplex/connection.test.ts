@@ -115,7 +115,7 @@ test('a host past the limit of blocking queries gets 429 for those, and can stil
   expect(await textOf(get(`/v1/kv/b?consistent&raw&index=1&x=${'x'.repeat(60_000)}`))).toBe('written');
 });
 
-test("a sign of life passes while the connection of the host's other requests is stuck", async () => {
+test("a priority request passes while the connection of the host's other requests is stuck", async () => {
   await textOf(put('/v1/kv/lock', 'held'));
   for (const drop of drops) drop();
   expect(await textOf(get('/v1/kv/lock?consistent&raw'))).toBe('held');

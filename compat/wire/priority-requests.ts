@@ -1,5 +1,6 @@
 /**
- * Requests whose lateness is taken for a failure, so that it costs a lock or turns a check critical. They never wait behind others.
+ * The kinds of *priority requests*: those whose lateness is taken for a failure, so that it costs a lock or turns a check critical.
+ * They never wait behind others.
  *
  * - `renewal`: of a session;
  * - `check`: the update of a TTL check;
@@ -7,9 +8,9 @@
  * - `monitor`: the read by which a client watches its lock or semaphore;
  * - `token`: the look-up of a token, for which any of the above may be waiting.
  */
-export type SignOfLife = 'renewal' | 'check' | 'probe' | 'monitor' | 'token';
+export type Priority = 'renewal' | 'check' | 'probe' | 'monitor' | 'token';
 
-const byPath: readonly (readonly [SignOfLife, RegExp])[] = [
+const byPath: readonly (readonly [Priority, RegExp])[] = [
   ['renewal', /^\/v1\/session\/renew\//],
   ['check', /^\/v1\/agent\/check\/(pass|warn|fail|update)\//],
   ['probe', /^\/v1\/(status\/leader|grapevine\/(ready|agents\/(ready|attach|heartbeat)))/],
@@ -18,10 +19,10 @@ const byPath: readonly (readonly [SignOfLife, RegExp])[] = [
 ];
 
 /** `url`: a path with its query. */
-export function signOfLife(method: string, url: string): SignOfLife | undefined {
+export function priorityOf(method: string, url: string): Priority | undefined {
   if (url.startsWith('/v1/kv/')) return method === 'GET' && isMonitor(url) ? 'monitor' : undefined;
-  const sign = byPath.find(([, pattern]) => pattern.test(url))?.[0];
-  return sign === 'token' && method !== 'GET' ? undefined : sign;
+  const priority = byPath.find(([, pattern]) => pattern.test(url))?.[0];
+  return priority === 'token' && method !== 'GET' ? undefined : priority;
 }
 
 /** Go's client reads its lock consistently. For a semaphore it waits on a prefix. */
