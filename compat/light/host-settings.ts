@@ -13,7 +13,10 @@ export interface HostSettings {
 /** A host can raise a gateway's limits up to this size. */
 export const hostBytesMax = 8 * 1024 * 1024;
 
-/** `attachment`: the id of the host's attachment, or ''. Only with it do the gateway's own restrictions give way. */
+/**
+ * `attachment`: the id of the host's attachment, or ''. The host's settings override the gateway's own restrictions only with such
+ * an id.
+ */
 export function settingsText(
   { translateWanAddrs, kvValueBytesMax, txnBytesMax, discoveryStaleMsMax }: HostSettings,
   attachment: string,

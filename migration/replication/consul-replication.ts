@@ -40,7 +40,7 @@ import { firstProblem } from '../ports/problem.ts';
 import { LagMeter } from './lag-meter.ts';
 import type { RequestTiming } from '../consul/consul.ts';
 import { eventLoopLoad } from '../ports/event-loop-load.ts';
-import { GivingWay } from './giving-way.ts';
+import { ClientFirstThrottle } from './client-first-throttle.ts';
 
 /** Replicates from Consul to the fleet, for as long as this gateway is the copier. */
 export interface ConsulReplication extends MigrationPart<PartsStatus['tail']>, ReplicationControl {
@@ -78,7 +78,7 @@ class LiveConsulReplication implements ConsulReplication {
   readonly #limits: ReplicationLimits;
   readonly #throttles: Throttles;
   readonly #lagMeter: LagMeter;
-  readonly #givingWay: GivingWay;
+  readonly #throttle: ClientFirstThrottle;
   readonly #noteLag: (ms: number) => void;
   readonly #rates = new Map<string, RateMeter>();
   #run: ReplicationRun | undefined;
@@ -94,7 +94,7 @@ class LiveConsulReplication implements ConsulReplication {
     this.#limits = { ...defaultReplicationLimits, ...options.limits };
     this.#throttles = new Throttles(gateway.clock.monoMs);
     this.#lagMeter = new LagMeter(gateway.clock.monoMs, eventLoopLoad());
-    this.#givingWay = new GivingWay({
+    this.#throttle = new ClientFirstThrottle({
       clock: gateway.clock,
       throttles: this.#throttles,
       areClientsSlow: () => gateway.slowClients?.areAnywhere() === true,
@@ -165,11 +165,11 @@ class LiveConsulReplication implements ConsulReplication {
   }
 
   async compareNow(of: MigrationKind, prefix: string, options: CompareOptions): Promise<Compared> {
-    return this.#givingWay.forStep(() => this.#running().compare(of, prefix, options));
+    return this.#throttle.forStep(() => this.#running().compare(of, prefix, options));
   }
 
   async closeCatalog(): Promise<number> {
-    return this.#givingWay.forStep(() => this.#running().closeCatalog());
+    return this.#throttle.forStep(() => this.#running().closeCatalog());
   }
 
   #running(): ReplicationRun {
@@ -345,7 +345,7 @@ class LiveConsulReplication implements ConsulReplication {
             onDelay,
             onTimed,
             staysAtAddress: true,
-            ...(priority === 'replication' && { before: () => this.#givingWay.beforeRequest(signal) }),
+            ...(priority === 'replication' && { before: () => this.#throttle.beforeRequest(signal) }),
           }),
         ),
       limits: this.#limits,

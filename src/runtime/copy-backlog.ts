@@ -151,7 +151,7 @@ export class CopyBacklog {
   #keep({ queue: name, cost }: Work, input: Input): void {
     let queue = this.#queues.get(name);
     if (queue === undefined) this.#queues.set(name, (queue = { waiting: [], cost: 0, isClosed: false }));
-    // When all are full, the long queues give way to the short ones.
+    // When all are full, the long queues lose inputs in favour of the short ones.
     else if (queue.cost >= (this.#cost < allCostMax ? queueCostMax : allPromptCostMax)) queue.isClosed = true;
     if (queue.isClosed) this.#dropped += 1;
     else {

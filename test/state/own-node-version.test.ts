@@ -30,7 +30,7 @@ describe('the version of a node whose name switches between a gateway and a Cons
       fc.property(owners, (hands) => {
         let held: Held = written(undefined, 'gateway', 0, null);
         for (const [i, by] of hands.entries()) {
-          // An index of Consul is far below any clock; only what was taken out gives way to it.
+          // An index of Consul is far below any clock; only what was taken out is replaced by it.
           if (by === 'source' && isGatewayVersion(held)) held = { ...held, value: null };
           const next = by === 'source' ? told(held, 3, 100 + i) : written(held, by, 1 + i, some);
           expect(compareVersions(next, held)).toBeGreaterThan(0);

@@ -8,7 +8,7 @@ const windowSeconds = 15;
 /** The slow seconds in that window from which comparing stops, and replication slows down. One stall or election causes neither. */
 const [comparingSeconds, replicationSeconds] = [3, 5];
 
-/** Tells from the short requests that clients send to Consul whether the migration must give way to them. */
+/** Tells from the short requests that clients send to Consul whether the migration must be throttled for their sake. */
 export class ClientDelays {
   readonly #monoMs: () => number;
   #seconds: { readonly at: number; requests: number; slow: number }[] = [];

@@ -116,7 +116,7 @@ describe('streams', () => {
     expect(b.texts()).toEqual(['before', 'after']);
   });
 
-  test('one that the peer has dialled, and that is blocked, gives way to one in the other direction', async () => {
+  test('one that the peer has dialled, and that is blocked, is replaced by one in the other direction', async () => {
     const options = { keyring: keyring(), silenceMsMax: 600_000 };
     const [a, b] = [await station(options), await station(options)];
     const between = await relay(b.transport.local);
@@ -209,7 +209,7 @@ describe('limits for connections', () => {
     expect(b.transport.stats().dropped).toEqual({ 'handshake-timeout': 2 });
   });
 
-  test('there is a highest number, and those without a hello give way to new ones', async () => {
+  test('there is a highest number, and those without a hello are closed to make room for new ones', async () => {
     const b = await station({ streamsMax: 300 });
     const silent = Array.from({ length: 400 }, () => dial(b.transport.local));
     await b.until(() => b.transport.stats().accepts === 400);

@@ -2,7 +2,7 @@ import type { Clock } from '../../src/kernel/clock.ts';
 import { Slots } from '../../src/kernel/slots.ts';
 import type { Throttles } from './throttles.ts';
 
-export interface GivingWayOptions {
+export interface ClientFirstThrottleOptions {
   readonly clock: Pick<Clock, 'sleep'>;
   readonly throttles: Throttles;
   /** At any gateway. */
@@ -18,12 +18,12 @@ const shownMs = 2000;
 const lagShare = 1 / 3;
 
 /** Slows replication down to two requests a second while clients' requests to Consul are slow. */
-export class GivingWay {
-  readonly #options: GivingWayOptions;
-  readonly #turn = new Slots(1);
+export class ClientFirstThrottle {
+  readonly #options: ClientFirstThrottleOptions;
+  readonly #oneAtATime = new Slots(1);
   #steps = 0;
 
-  constructor(options: GivingWayOptions) {
+  constructor(options: ClientFirstThrottleOptions) {
     this.#options = options;
   }
 
@@ -31,7 +31,7 @@ export class GivingWay {
   async beforeRequest(signal: AbortSignal): Promise<void> {
     if (!this.#isDue) return;
     const { clock, throttles } = this.#options;
-    await this.#turn.run(async () => {
+    await this.#oneAtATime.run(async () => {
       if (!this.#isDue) return;
       throttles.note("clients' requests to Consul are slow", shownMs);
       await clock.sleep(gapMs, signal);

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { ClientDelays } from '../../../migration/consul/proxy/client-delays.ts';
-import { GivingWay } from '../../../migration/replication/giving-way.ts';
+import { ClientFirstThrottle } from '../../../migration/replication/client-first-throttle.ts';
 import { Throttles } from '../../../migration/replication/throttles.ts';
 
 test('comparing stops before replication slows down, and neither for a far Consul or a single stall', () => {
@@ -40,7 +40,7 @@ test.each([
 ])('replication %s', async (_, areSlow, lagMs, isStep, expected) => {
   let pauses = 0;
   const throttles = new Throttles(() => 0);
-  const way = new GivingWay({
+  const throttle = new ClientFirstThrottle({
     clock: {
       sleep: async () => {
         pauses += 1;
@@ -52,7 +52,7 @@ test.each([
     lagMsMax: () => 5000,
   });
   const send = () =>
-    Promise.all(Array.from({ length: 10 }, () => way.beforeRequest(new AbortController().signal)));
-  await (isStep ? way.forStep(send) : send());
+    Promise.all(Array.from({ length: 10 }, () => throttle.beforeRequest(new AbortController().signal)));
+  await (isStep ? throttle.forStep(send) : send());
   expect([pauses, throttles.list().length]).toEqual([expected, Math.sign(expected)]);
 });
