@@ -38,7 +38,7 @@ export type Resolution =
 export interface AccessControl {
   /**
    * `secret` is '' for a request without a token. A recently used token resolves synchronously. `queueAs`: the request's host,
-   * if it is no priority request. A new token then waits for that host's turn.
+   * if it is no priority request. A new token then waits in a queue that is fair among hosts.
    */
   resolve(secret: string, queueAs?: string): Resolution | Promise<Resolution>;
   /** Applies where no rule matches. Every response names it in a header. */

@@ -15,7 +15,7 @@ interface Waiting {
 }
 
 /**
- * The queue of tokens that were never looked up. Hosts take turns. All requests with one token wait for one promise, so they go on in
+ * The queue of tokens that were never looked up. It is fair among hosts. All requests with one token wait for one promise, so they go on in
  * the order in which they came.
  */
 export class NewTokens {

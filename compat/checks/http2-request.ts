@@ -10,7 +10,7 @@ export type CheckResponse = Readable &
 /** HTTP/2 forbids these, and Go's client leaves them out. */
 const ofConnection = new Set(['connection', 'keep-alive', 'proxy-connection', 'upgrade', 'te']);
 
-/** Sends one request on a connection whose server has chosen HTTP/2. `headers`: names and values in turn, as for HTTP/1.1. */
+/** Sends one request on a connection whose server has chosen HTTP/2. `headers`: names and values, alternating, as for HTTP/1.1. */
 export async function requestByHttp2(
   socket: Socket,
   {

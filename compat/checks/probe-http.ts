@@ -117,7 +117,7 @@ async function send(
 /** Headers of a definition that are ignored, because the client sets them itself, as Go's does. */
 const framingNames = new Set(['connection', 'content-length', 'trailer', 'transfer-encoding']);
 
-/** Names and values in turn. In this form Node adds no header, and keeps names that differ only in case. */
+/** Names and values, alternating. In this form Node adds no header, and keeps names that differ only in case. */
 function headersOf(hop: Hop): string[] {
   const pairs = Object.entries(hop.header)
     .filter(([name]) => !framingNames.has(name.toLowerCase()))

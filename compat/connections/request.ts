@@ -11,7 +11,7 @@ import { proxyAuthorization } from './tunnel.ts';
 
 interface Head extends Pick<RequestOptions, 'method' | 'insecureHTTPParser' | 'maxHeaderSize'> {
   readonly path: string;
-  /** A list has names and values in turn. */
+  /** A list has names and values, alternating. */
   readonly headers: Readonly<Record<string, string | string[]>> | string[];
   readonly signal: AbortSignal;
 }

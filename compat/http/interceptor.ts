@@ -7,7 +7,7 @@ import type { ResponseSink } from '../wire/response-counts.ts';
 /** An answer of the source Consul that is sent to the client unchanged. */
 export interface ProxiedReply {
   readonly status: number;
-  /** Names and values in turn, without the headers of the connection. */
+  /** Names and values, alternating, without the headers of the connection. */
   readonly headers: readonly string[];
   readonly body: Uint8Array | AsyncIterable<Uint8Array>;
   /** This gateway made it, in place of a response of Consul. */

@@ -96,7 +96,7 @@ const lookMs = 200;
 
 /** So many attachments are written at once: enough to share commits, and too few to delay the writes of clients. */
 const attachingMax = 128;
-const turnMsMax = answerMsMax / 2;
+const queueMsMax = answerMsMax / 2;
 
 /** A host with its secret waits this long for its token to be resolved. */
 const resolveMsMax = 500;
@@ -120,7 +120,7 @@ export class Attachments {
   readonly #byId = new Map<string, Attachment>();
   readonly #byNode = new Map<string, Attachment>();
   readonly #silent: SilentHosts;
-  readonly #turns = new Slots(attachingMax);
+  readonly #attachSlots = new Slots(attachingMax);
   readonly #events = new RecentEvents();
 
   readonly #fitness: Fitness;
@@ -175,14 +175,14 @@ export class Attachments {
   }
 
   /**
-   * When a gateway fails, all of its hosts come at once. They take turns, and one whose agent would give up before the answer is
+   * When a gateway fails, all of its hosts come at once. They queue, and one whose agent would give up before the answer is
    * refused without any work. Otherwise the gateway could spend all of its time on requests that nobody waits for.
    */
   async attach(request: AttachRequest, isHostListener = false): Promise<Answer> {
     const { ports } = this.#options;
-    const lateMs = ports.monoMs() + turnMsMax;
+    const lateMs = ports.monoMs() + queueMsMax;
     const answer = must(
-      await this.#turns.run(async () =>
+      await this.#attachSlots.run(async () =>
         ports.monoMs() > lateMs ? busy : this.#attach(request, isHostListener),
       ),
     );
@@ -484,12 +484,12 @@ export class Attachments {
   async #update(attachment: Attachment, state: HostState, token: string | undefined): Promise<Admitted> {
     const { view, resolve } = this.#options;
     attachment.state = state;
-    const turn = (attachment.received += 1);
+    const sequence = (attachment.received += 1);
     const refusal = await this.#nodeRefusal(attachment, token);
     const admitted = refusal
       ? { ...refusal, entries: withCheckStates(attachment.entries, state) }
       : await admittedEntries(view, state, resolve, attachment.entries);
-    if (turn !== attachment.received || !this.#byId.has(attachment.id)) return admitted;
+    if (sequence !== attachment.received || !this.#byId.has(attachment.id)) return admitted;
     const retagged = retaggedServices(attachment.entries, admitted.entries);
     attachment.entries = admitted.entries;
     if (refusal === undefined) attachment.tokenProblem = undefined;

@@ -59,13 +59,13 @@ export function askInOrder<T>(
       }
       asked += 1;
       open += 1;
-      const turn = asked;
+      const attempt = asked;
       stopWaiting = after(patienceMs, askNext);
       const settled = (found: T | undefined): void => {
         open -= 1;
         if (isOver) return;
         if (found !== undefined) end(found);
-        else if (turn === asked || open === 0) askNext();
+        else if (attempt === asked || open === 0) askNext();
       };
       ask(datacenter).then(settled, () => settled(undefined));
     };

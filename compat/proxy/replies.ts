@@ -44,7 +44,7 @@ export function passedHeaders(raw: readonly string[]): readonly string[] {
   return withoutHeaders(raw, hopByHop);
 }
 
-/** The value of a header among names and values in turn. `name` is in lower case. */
+/** The value of a header in a list of alternating names and values. `name` is in lower case. */
 export function headerOf(headers: readonly string[], name: string): string | undefined {
   const at = headers.findIndex((each, i) => i % 2 === 0 && each.toLowerCase() === name);
   return at < 0 ? undefined : headers[at + 1];

@@ -14,7 +14,7 @@ export interface UpstreamRequest {
   readonly body: Uint8Array | AsyncIterable<Uint8Array> | undefined;
   /** How long the source may wait before it answers. Undefined: the request is no blocking query. */
   readonly blocksMs: number | undefined;
-  /** Who asks, for taking turns. It is not sent. */
+  /** Names the client for fair queuing. It is not sent. */
   readonly client?: string;
   /** See `Route.statusShowsHealth`. */
   readonly statusShowsHealth?: true;

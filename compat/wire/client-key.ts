@@ -1,5 +1,5 @@
 /**
- * Requests with the same host and token count as one client where clients take turns. A light agent names its node, and a balancer
+ * Requests with the same host and token count as one client in fair queues. A light agent names its node, and a balancer
  * may name the client's address.
  */
 export function clientKey(node: unknown, forwardedFor: unknown, address: string, token: string): string {

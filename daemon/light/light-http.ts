@@ -21,7 +21,7 @@ import type { GatewayProxy } from '../../compat/host/gateway-proxy.ts';
 import { forwarding, lightRoutes } from '../../compat/host/light-routes.ts';
 import { translationHeader } from '../../compat/fleet/wan-answers.ts';
 import { freshnessCheck } from '../../compat/fleet/before-read.ts';
-import { RequestTurns } from '../../compat/http/request/request-turns.ts';
+import { RequestScheduler } from '../../compat/http/request/request-scheduler.ts';
 
 export interface LightHttpParts {
   readonly config: AgentConfig;
@@ -47,7 +47,7 @@ export function openLightHttp(parts: LightHttpParts): HttpServer {
     routes,
     // The type of `routes` allows them no more than `contextOf` returns. The dispatcher itself uses only what is there, or optional.
     context: contextOf(parts) as RouteContext,
-    turns: new RequestTurns(),
+    requestScheduler: new RequestScheduler(),
     live,
     interceptor: forwarding(proxy, link),
     propose: (_command, done) =>

@@ -18,7 +18,7 @@ import {
   fleetProblem,
   quorumProblem,
   readStatus,
-  turnProblem,
+  otherMoveProblem,
   undoFindings,
 } from '../../migration/swap/server/fleet-findings.ts';
 import { apiOf, inspectServer, restartFindings } from '../../migration/swap/server/inspect-server.ts';
@@ -41,7 +41,7 @@ export interface MoveOptions {
 }
 
 /** How long the command waits for the gateways to join, and for the server before this one to be healthy. */
-const turnMsMax = 30_000;
+const settleMsMax = 30_000;
 /** Autopilot asks the servers every 2 s, and waits 1 s for them. For so long it can show a server's health from before a restart. */
 const autopilotLagMs = 3000;
 
@@ -87,7 +87,7 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
   if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
   if (consul !== undefined) {
     // Autopilot may only now show an earlier restart. Another server's move is not waited for, because it would wait for this one.
-    await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, turnMsMax));
+    await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, settleMsMax));
     const findProblem = async (): Promise<string | undefined> =>
       (await gatewaysProblem(files, undo)) ?? quorumProblem(consul);
     const problem = await findProblem();
@@ -133,7 +133,7 @@ async function nameEndedSessions(files: ServerFiles, place: Place | undefined): 
     await lasting(async () => {
       now = await nodeSessions(files.consul, apiOf(files, place)).catch(() => undefined);
       return now === undefined ? 'Consul does not list its sessions yet' : undefined;
-    }, turnMsMax);
+    }, settleMsMax);
   const alive = new Set(now?.map(sessionText));
   const ended = before.filter((each) => !alive.has(each)).join(', ');
   if (now !== undefined) record.sessions = [];
@@ -187,7 +187,7 @@ async function inspectMove(
   if (consul === undefined) return [...units.findings, ...ofDirection];
   const problem = await lasting(
     async () => (await gatewaysProblem(files, undo)) ?? quorumProblem(consul),
-    Math.min(timeoutMs, turnMsMax),
+    Math.min(timeoutMs, settleMsMax),
   );
   // That check asks the gateway and Consul, so both must be healthy.
   const isFederated = !undo && problem === undefined && files.gateway.join.retryJoinWan.length > 0;
@@ -208,7 +208,7 @@ function gatewaysProblem(files: ServerFiles, isUndo: boolean): Promise<string | 
   const gateway = apiOf(files, 'gateway');
   return isUndo
     ? readStatus(gateway).then(
-        (status) => turnProblem(status, files.gateway.nodeName),
+        (status) => otherMoveProblem(status, files.gateway.nodeName),
         () => undefined,
       )
     : fleetProblem(files, gateway);

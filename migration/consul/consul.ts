@@ -27,7 +27,7 @@ import { gatewayKey } from './rules/gateway-keys.ts';
 import { entryOf, isDenied, putOp, readTxnAnswer, txnBody, type TxnAnswer } from './write/consul-txn.ts';
 import { ReadMeter, type ReadRate } from './read-meter.ts';
 
-/** `token`: left out, the migration token. `onSend` is called when the request has its turn in the budget. */
+/** `token`: left out, the migration token. `onSend` is called when the request budget lets the request go. */
 export type ConsulQuestion = Omit<SourceQuestion, 'token' | 'isOwn' | 'staysAtAddress'> & {
   readonly token?: string;
   readonly onSend?: () => void;
@@ -151,7 +151,7 @@ export class Consul implements Requester {
     if (priority === 'client') return link.ask(question);
     for (let attempt = 1; ; attempt += 1) {
       if (before !== undefined) await before();
-      const queuedMs = await this.#turn(priority, signal);
+      const queuedMs = await this.#untilInBudget(priority, signal);
       const sentMs = gateway.clock.monoMs();
       onSend?.();
       question.watch?.onSend();
@@ -182,7 +182,7 @@ export class Consul implements Requester {
   }
 
   /** Returns how long it has waited. */
-  async #turn(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<number> {
+  async #untilInBudget(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<number> {
     const { budget, gateway } = this.#shared;
     const startMs = gateway.clock.monoMs();
     await budget.take(queue, signal);

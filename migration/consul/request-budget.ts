@@ -11,7 +11,7 @@ export type BudgetQueue = 'step' | 'replication' | 'background';
 /** Unused requests are saved for this long, which makes up for timers that fire late. */
 const savedSeconds = 0.05;
 const burstMin = 2;
-const replicationTurns = 3;
+const replicationPerComparison = 3;
 
 /** The gap between requests while Consul limits its rate: it doubles with each refusal, and halves after each calm period. */
 const [gapMsMin, gapMsMax, calmMs] = [25, 1000, 30_000];
@@ -35,7 +35,7 @@ export class RequestBudget {
   #sinceComparison = 0;
   #isServing = false;
   #refused = { atMs: -Infinity, gapMs: 0 };
-  #nextTurnMs = 0;
+  #nextSendMs = 0;
 
   constructor({ clock }: { readonly clock: Clock }, perSecond: number) {
     this.perSecond = perSecond;
@@ -63,8 +63,8 @@ export class RequestBudget {
   take(queue: BudgetQueue, signal: AbortSignal | undefined): Promise<void> | undefined {
     const gapMs = queue === 'step' ? 0 : this.#gapMs;
     if (gapMs === 0) return this.#inQueue(queue, signal);
-    const waitMs = Math.max(0, this.#nextTurnMs - this.#clock.monoMs());
-    this.#nextTurnMs = this.#clock.monoMs() + waitMs + gapMs;
+    const waitMs = Math.max(0, this.#nextSendMs - this.#clock.monoMs());
+    this.#nextSendMs = this.#clock.monoMs() + waitMs + gapMs;
     return this.#clock.sleep(waitMs, signal).then(() => this.#inQueue(queue, signal));
   }
 
@@ -86,7 +86,7 @@ export class RequestBudget {
   async #serve(): Promise<void> {
     this.#isServing = true;
     for (;;) {
-      const next = this.#sinceComparison < replicationTurns ? 'replication' : 'background';
+      const next = this.#sinceComparison < replicationPerComparison ? 'replication' : 'background';
       const queue = (['step', next, 'replication', 'background'] as const).find(
         (name) => this.#queues[name].size > 0,
       );

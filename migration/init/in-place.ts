@@ -35,7 +35,7 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
   });
   const inEach = (stepsOf: (fleet: Fleet, site: Site) => readonly Step[]): readonly Step[] =>
     datacenters.flatMap((each) => stepsOf(fleetOf(each), each.site));
-  const turnOf = ({ datacenter }: Fleet) =>
+  const roleOf = ({ datacenter }: Fleet) =>
     datacenters.length === 1 ? 'only' : datacenter === datacenters[0]?.name ? 'primary' : 'secondary';
   const steps: readonly Step[] = [
     {
@@ -56,7 +56,7 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
     ]),
     ...inEach((fleet) => [{ kind: 'cut-over', fleet }]),
     ...inEach((fleet, { servers, hosts }) => [
-      { kind: 'finish', fleet, turn: turnOf(fleet), from: undefined, servers, hosts },
+      { kind: 'finish', fleet, datacenterRole: roleOf(fleet), from: undefined, servers, hosts },
     ]),
     ...(federation ? (['share', 'follow'] as const) : []).flatMap((kind) =>
       inEach((fleet) => [{ kind, fleet }]),

@@ -275,14 +275,14 @@ function swapHosts({ hosts, file }: StepOf<'swap-hosts'>, runner: Runner): Print
   };
 }
 
-function finishText({ turn, from }: StepOf<'finish'>, runner: Runner): string {
+function finishText({ datacenterRole, from }: StepOf<'finish'>, runner: Runner): string {
   if (from !== undefined) return 'When you no longer need a rollback, finish.';
   const text = {
     only: 'When you no longer need a rollback, finish on one of the servers. It prints the commands that turn Consul off.',
     primary: 'When no datacenter needs a rollback any more, finish here first.',
     secondary:
       'Finish right after that, since revoked tokens stay valid here until then. The last datacenter prints the commands that turn Consul off.',
-  }[turn];
+  }[datacenterRole];
   return runner.kind === 'supervisor'
     ? `${text} Those are for systemd. In their place, stop Consul's service on each server, and keep ${runner.name} from starting it again.`
     : text;

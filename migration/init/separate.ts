@@ -54,7 +54,14 @@ export function separate(basis: SeparateBasis): Way {
     { kind: 'read-plan', fleet },
     ...hostSteps(fleet, site, hostsFile),
     { kind: 'cut-over', fleet },
-    { kind: 'finish', fleet, turn: 'only', from: token === '' ? [] : from.map(shellWord), servers, hosts },
+    {
+      kind: 'finish',
+      fleet,
+      datacenterRole: 'only',
+      from: token === '' ? [] : from.map(shellWord),
+      servers,
+      hosts,
+    },
     // Nothing tells which place a named region is in. If one is left without gateways, `status` names its hosts.
     ...(regions.length > 1 ? [{ kind: 'move-zones', fleet } as const] : addRegionSteps(fleet, farPlaces)),
   ];

@@ -93,7 +93,7 @@ export type Step =
   | {
       readonly kind: 'finish';
       readonly fleet: Fleet;
-      readonly turn: 'only' | 'primary' | 'secondary';
+      readonly datacenterRole: 'only' | 'primary' | 'secondary';
       /** For separate gateways: the flags that name Consul. Undefined: in place. */
       readonly from: readonly string[] | undefined;
       readonly servers: readonly Machine[];

@@ -1,7 +1,7 @@
 import { replicationScheduler } from '../../src/runtime/scheduler.ts';
 import { someAtOnce } from '../ports/some-at-once.ts';
 
-/** As `someAtOnce`, in replication's turns of the event loop. */
+/** As `someAtOnce`, in the time slices of replication's scheduler. */
 export function inParallel<T>(
   items: readonly T[],
   work: (item: T) => Promise<unknown>,

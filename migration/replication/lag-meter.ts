@@ -37,7 +37,7 @@ export class LagMeter {
   }
 
   add({ queuedMs, tookMs, outcome }: RequestTiming): void {
-    const period = this.#turn();
+    const period = this.#currentPeriod();
     period.requests += 1;
     period.queuedMs += queuedMs;
     period.longestQueuedMs = Math.max(period.longestQueuedMs, queuedMs);
@@ -50,7 +50,7 @@ export class LagMeter {
 
   /** Undefined: nothing stands out. */
   get cause(): LagCause | undefined {
-    const periods = [this.#turn(), this.#before];
+    const periods = [this.#currentPeriod(), this.#before];
     const all = (field: keyof Period): readonly number[] => periods.map((period) => period[field]);
     const sum = (field: keyof Period): number => all(field).reduce((a, b) => a + b);
     // A full core delays the reading of every response, so the times below would blame Consul or the link.
@@ -65,7 +65,7 @@ export class LagMeter {
   }
 
   /** Returns the present period. */
-  #turn(): Period {
+  #currentPeriod(): Period {
     const nowMs = this.#monoMs();
     if (nowMs - this.#beganMs < periodMs) return this.#present;
     this.#present.load = this.#load();

@@ -24,10 +24,10 @@ export class SharedRounds<Result> {
   join(name: string, work: () => Promise<Result>): Promise<Result> {
     const before = this.#latest.get(name);
     if (before?.hasBegun === false) return before.result;
-    const turn = before
+    const mayStart = before
       ? inTime(this.#clock, waitMsMax, Promise.allSettled([before.result]))
       : Promise.resolve();
-    const result = turn
+    const result = mayStart
       .then(() => {
         round.hasBegun = true;
         return work();

@@ -1,6 +1,6 @@
-/** A queue whose clients take turns. So one who has queued a thousand items delays another client by one item. */
+/** A queue that serves its clients round-robin. So a client that has queued a thousand items delays another client by one item. */
 export class FairQueue<T> {
-  /** The client whose turn is next comes first. */
+  /** The client that is served next comes first. */
   readonly #clients = new Map<string, Set<T>>();
   #size = 0;
 

@@ -67,9 +67,9 @@ export class Heads {
   /** Node ids whose heads are told first. */
   #priority: readonly string[] = [];
   /** Where the next message goes on among all origins, those with priority, and regions. */
-  #turn = 0;
-  #priorityTurn = 0;
-  #regionTurn = 0;
+  #originCursor = 0;
+  #priorityCursor = 0;
+  #regionCursor = 0;
   /** The origins of groups, by id. */
   groups: ReadonlyMap<string, OriginId> = new Map();
 
@@ -296,10 +296,10 @@ export class Heads {
       claimsPerProbeMax,
       Math.floor((bytesMax * claimsShare) / claimBytes),
     );
-    this.#regionTurn = (this.#regionTurn + count) % regions.length;
+    this.#regionCursor = (this.#regionCursor + count) % regions.length;
     return Array.from(
       { length: count },
-      (_, i) => regions[(this.#regionTurn + i) % regions.length] as string,
+      (_, i) => regions[(this.#regionCursor + i) % regions.length] as string,
     );
   }
 
@@ -323,21 +323,21 @@ export class Heads {
     // The peer knows its own head best.
     const theirs = this.#topology.peer(peerId)?.origin;
     if (theirs !== undefined) chosen.add(this.#origins.find(theirs) ?? -1);
-    const inTurn = room >= 6 ? 2 : 0;
-    const priorityRoom = Math.ceil((room - 1 - inTurn) * 0.75);
+    const roundRobinRoom = room >= 6 ? 2 : 0;
+    const priorityRoom = Math.ceil((room - 1 - roundRobinRoom) * 0.75);
     for (let i = 0; i < this.#priority.length && heads.length <= priorityRoom; i++) {
-      this.#priorityTurn = (this.#priorityTurn + 1) % this.#priority.length;
-      const origin = this.originOf(this.#priority[this.#priorityTurn] as string);
+      this.#priorityCursor = (this.#priorityCursor + 1) % this.#priority.length;
+      const origin = this.originOf(this.#priority[this.#priorityCursor] as string);
       this.#tell(heads, chosen, origin && this.#origins.find(origin), now.monoMs);
     }
-    for (let i = 1; i <= recentMax && heads.length < room - inTurn; i++) {
+    for (let i = 1; i <= recentMax && heads.length < room - roundRobinRoom; i++) {
       const row = this.#recent[(this.#recentAt - i + recentMax) % recentMax] as number;
       if (row < 0) break;
       this.#tell(heads, chosen, row, now.monoMs);
     }
     for (let i = 0; i < 16 && heads.length < room; i++) {
-      this.#turn = (this.#turn + 1) % Math.max(1, this.#origins.size);
-      this.#tell(heads, chosen, this.#turn, now.monoMs);
+      this.#originCursor = (this.#originCursor + 1) % Math.max(1, this.#origins.size);
+      this.#tell(heads, chosen, this.#originCursor, now.monoMs);
     }
     return heads;
   }

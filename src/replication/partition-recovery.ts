@@ -56,11 +56,11 @@ export class PartitionRecovery {
     }
     const ordered = this.#topology.shuffled(`returned ${self.region}`, regions);
     ordered.forEach((region, i) => {
-      const turn = this.#topology.bridges(self.region, region).indexOf(self.id);
+      const rank = this.#topology.bridges(self.region, region).indexOf(self.id);
       const there = this.#topology.bridges(region, self.region)[0];
-      if (turn < 0 || turn > 1 || there === undefined) return;
+      if (rank < 0 || rank > 1 || there === undefined) return;
       const laterMs = i === 0 ? 0 : laterRegionMs * (1 + this.#random() / 2);
-      this.#sync.plan(there, nowMs + turn * standbyMs + laterMs);
+      this.#sync.plan(there, nowMs + rank * standbyMs + laterMs);
     });
     if (regions.size > 0) this.#gapRepair.leaveToBridges(nowMs);
     this.#gapRepair.retrySoon(nowMs);

@@ -32,8 +32,11 @@ const requestCost = 16 << 10;
 const [promptCostMax, allPromptCostMax] = [32 << 10, 64 << 10];
 /** Of the pages of a sync only a few entries may: a full page shows that the copy lags. */
 const promptPagesCostMax = 8 << 10;
-/** A turn lasts for this much. With one message in each, the small entries of locks would wait for a large message each. */
-const turnCostMin = requestCost;
+/**
+ * A queue is served until its inputs have cost this much, which is its time slice. With one message in each, the small entries of
+ * locks would wait for a large message each.
+ */
+const sliceCostMin = requestCost;
 /** How much may wait in one queue, and in all. */
 const [queueCostMax, allCostMax] = [4 << 20, 32 << 20];
 
@@ -41,22 +44,22 @@ const [queueCostMax, allCostMax] = [4 << 20, 32 << 20];
  * Keeps the writes of other owners from delaying probes, clients, and the log of this region's group.
  *
  * While the gateway keeps up, log entries stand among all other inputs, in their order. Entries that come faster wait here, and
- * the drive loop gives the queues turns in the time that is left. A full queue drops what comes, and a sync fetches that later.
+ * the drive loop serves the queues round-robin in the time that is left. A full queue drops what comes, and a sync fetches that later.
  *
  * A log has a queue for each class of entries. So a revoked token, a grant or a session does not wait behind a burst of keys,
  * and is not dropped with it. Merging does not depend on the order of entries.
  */
 export class CopyBacklog {
   readonly #isOfOwnGroup: (origin: OriginId) => boolean;
-  /** In the order of their turns. None is empty. */
+  /** In the order in which they are served. None is empty. */
   readonly #queues = new Map<string, Queue>();
   /** The work that stands among the other inputs, and its cost by queue. */
   readonly #prompt = new Map<Input, Work>();
   readonly #promptCosts = new Map<string, number>();
   #promptCost = 0;
   #cost = 0;
-  /** What the first queue has had in its present turn. */
-  #turnCost = 0;
+  /** What the first queue has had in its present slice. */
+  #sliceCost = 0;
   #dropped = 0;
 
   constructor(isOfOwnGroup: (origin: OriginId) => boolean) {
@@ -97,15 +100,15 @@ export class CopyBacklog {
     else this.#promptCosts.set(work.queue, left);
   }
 
-  /** The oldest input of the queue whose turn it is. */
+  /** The oldest input of the queue that is being served. */
   next(): Input | undefined {
     for (const [name, queue] of this.#queues) {
       const { input, cost } = must(queue.waiting.shift());
       queue.cost -= cost;
       this.#cost -= cost;
-      this.#turnCost += cost;
-      if (queue.waiting.length > 0 && this.#turnCost < turnCostMin) return input;
-      this.#turnCost = 0;
+      this.#sliceCost += cost;
+      if (queue.waiting.length > 0 && this.#sliceCost < sliceCostMin) return input;
+      this.#sliceCost = 0;
       this.#queues.delete(name);
       if (queue.waiting.length > 0) this.#queues.set(name, queue);
       return input;

@@ -85,11 +85,11 @@ const batchMsMax = 3;
  */
 const lateBatchMsMax = 250;
 
-/** A batch that serves a request merges nothing of a lagging copy, unless the copies have had no turn for so long. */
+/** A batch that serves a request merges nothing of a lagging copy, unless the copies have had no time slice for so long. */
 const copyWaitMsMax = 100;
 
-/** A turn of the copies takes a third of the time since their last one, within these limits. */
-const [copyTurnMsMin, copyTurnMsMax, copyTurnInputsMax] = [3, 30, 256];
+/** A time slice of the copies takes a third of the time since their last one, within these limits. */
+const [copySliceMsMin, copySliceMsMax, copySliceInputsMax] = [3, 30, 256];
 
 /** The inputs that a round must bring for a batch to wait for another, and the rounds of a batch at most. */
 const [gatheredMin, roundsMax] = [4, 4];
@@ -119,7 +119,7 @@ export class DriveLoop {
   #waiting = new Map<number, (answer: Answer) => void>();
   #queue: Input[] = [];
   readonly #copies: CopyBacklog;
-  /** When the copies last had a turn, or did not lag. */
+  /** When the copies last had a time slice, or did not lag. */
   #copiedMs = 0;
   /** Set during a large command: runs its next slice, and answers whether that was the last one. */
   #nextSlice: (() => boolean) | undefined;
@@ -509,15 +509,15 @@ export class DriveLoop {
     this.#queue = this.#queue.slice(batch.inputs.length);
   }
 
-  /** Gives the copies their turn, if it is due. Returns the time after that. */
+  /** Gives the copies their time slice, if it is due. Returns the time after that. */
   #stepCopies({ inputs }: Batch, start: Instant): Instant {
     const { machine, now } = this.#options;
     let at = start;
     if (!this.#copies.isEmpty) {
       const sinceMs = at.monoMs - this.#copiedMs;
       if (sinceMs < copyWaitMsMax && inputs.some(isPartOfRequest)) return at;
-      const endMs = at.monoMs + Math.max(copyTurnMsMin, Math.min(sinceMs / 3, copyTurnMsMax));
-      for (let left = copyTurnInputsMax; left > 0 && at.monoMs < endMs; left--) {
+      const endMs = at.monoMs + Math.max(copySliceMsMin, Math.min(sinceMs / 3, copySliceMsMax));
+      for (let left = copySliceInputsMax; left > 0 && at.monoMs < endMs; left--) {
         const input = this.#copies.next();
         if (input === undefined) break;
         machine.step(input, at);

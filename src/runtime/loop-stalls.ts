@@ -42,7 +42,7 @@ export class LoopStalls {
 
   /** The longest stall of the last 10 to 20 seconds. */
   get longest(): Stall {
-    this.#turn(this.#options.monoMs());
+    this.#advancePeriod(this.#options.monoMs());
     return this.#longest.ms >= this.#longestBefore.ms ? this.#longest : this.#longestBefore;
   }
 
@@ -60,7 +60,7 @@ export class LoopStalls {
       if (this.#depth > 0) {
         if (ms > this.#part.ms && ms >= partMsMin) this.#part = { what: what(), ms };
       } else {
-        this.#turn(now);
+        this.#advancePeriod(now);
         this.#namedMs += ms;
         if (ms > this.#longest.ms || ms >= this.#options.longMs) this.#end(what, ms);
         this.#part = none;
@@ -70,7 +70,7 @@ export class LoopStalls {
 
   /** Records that a timer fired `lateMs` late. The part that named work does not explain counts as a stall without a name. */
   beat(lateMs: number): void {
-    this.#turn(this.#options.monoMs());
+    this.#advancePeriod(this.#options.monoMs());
     if (lateMs > this.#namedMs) this.#end(() => unnamed, lateMs - this.#namedMs);
     this.#namedMs = 0;
   }
@@ -82,7 +82,7 @@ export class LoopStalls {
     if (ms >= this.#options.longMs) this.#options.onLong(stall);
   }
 
-  #turn(now: number): void {
+  #advancePeriod(now: number): void {
     const periods = Math.floor((now - this.#periodBeganMs) / periodMs);
     if (periods === 0) return;
     this.#longestBefore = periods === 1 ? this.#longest : none;

@@ -51,7 +51,7 @@ export interface Allowance {
   exceededBy(growth: Size): string | undefined;
   /** The fullest of its size budgets, from 0 to 1. */
   use(): number;
-  /** Resolves when this much may be written. Copies wait in the order in which they asked, so they take turns. */
+  /** Resolves when this much may be written. Copies wait in the order in which they asked. */
   pay(size: Size, sleep: (ms: number) => Promise<void>): Promise<void>;
   close(): void;
 }
@@ -86,7 +86,7 @@ export class Budgets {
       },
       use: () => Math.min(1, Math.max(...accounts.flatMap((each) => measures.map((of) => each.use(of, 0))))),
       pay: async (paid, sleep) => {
-        // The home's own budget comes first, so a flood waits there and takes no turn of another home.
+        // The home's own budget comes first, so a flood waits there and delays no other home.
         for (const account of accounts) {
           const waitMs = account.reserve(paid, this.#monoMs());
           if (waitMs > 0) await sleep(waitMs);

@@ -43,7 +43,7 @@ export type RequestHead = readonly [
   base: string,
 ];
 
-/** With a `tag` the body is a difference against the request's base. Headers are names and values in turn. */
+/** With a `tag` the body is a difference against the request's base. Headers are names and values, alternating. */
 export type ResponseHead = readonly [status: number, headers: readonly string[], tag?: string];
 
 /** So many bytes of a response may be sent before its client has read them. */

@@ -2,7 +2,7 @@ import { EventEmitter } from 'node:events';
 import { STATUS_CODES } from 'node:http';
 import type { HttpResponse } from '../exchange.ts';
 
-/** Names and values in turn. */
+/** Names and values, alternating. */
 type FlatHeaders = readonly string[];
 
 /** An answer as it is sent. */

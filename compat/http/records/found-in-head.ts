@@ -3,7 +3,7 @@ import type { ReadHead } from '../../wire/response-counts.ts';
 /** A healthy gateway has heard from every owner well within this time. */
 const behindMs = 10_000;
 
-/** What the headers of a response to a read tell its client. `headers`: names and values in turn. */
+/** What the headers of a response to a read tell its client. `headers`: names and values, alternating. */
 export function readHeadOf(headers: readonly string[]): ReadHead {
   let [index, isLate, lacksLeader, isStreamed] = ['', false, false, false];
   let isFiltered: boolean | undefined;

@@ -23,7 +23,7 @@ export function acceptsGzip(req: Pick<HttpRequest, 'headers'>): boolean {
   return accepted !== undefined && /(^|[\s,])gzip(\s*;\s*q=(?!0(\.0*)?\s*(,|$))|[\s,]|$)/.test(accepted);
 }
 
-/** Header names and values in turn, the form that `writeHead` takes without copying. */
+/** Header names and values, alternating. That is the form that `writeHead` takes without copying. */
 export type FlatHeaders = string[];
 
 export function pushHeaders(into: FlatHeaders, headers: Readonly<Record<string, string>> | undefined): void {

@@ -75,7 +75,7 @@ export type ConnectionOptions = {
 
 /** Makes a blocking query a *watch* of replication. Watches share connections where Consul speaks HTTP/2. */
 export interface WatchEvents {
-  /** The query has had its turn in the request budget. */
+  /** The request budget has let the query go. */
   readonly onSend: () => void;
   /** Its response has begun. */
   readonly onAnswer: () => void;

@@ -23,7 +23,7 @@ export interface ConnectionSharesOptions {
 
 /** Each connection costs a descriptor and buffers at both ends. */
 const connectionsMax = 10_000;
-/** More requests at once would only wait inside Consul, where clients do not take turns. */
+/** More requests at once would only wait inside Consul, which has no fair queue. */
 export const requestsMax = 256;
 /** Fewer places could not be divided among the priority requests and the rest. */
 const requestsMin = 10;

@@ -22,8 +22,8 @@ export const requestClasses = [
 ] as const;
 export type RequestClass = (typeof requestClasses)[number];
 
-/** Where a request waits. The clients of a class take turns. */
-export interface Turn {
+/** Names the queue in which a request waits. Each class has one, which is fair among its clients. */
+export interface QueueKey {
   readonly requestClass: RequestClass;
   readonly client: string;
   /** Set for a list: who builds it, or that it may be the monitor of a semaphore. Each kind has its own cap. */
@@ -36,7 +36,7 @@ const lists =
 const lengthy = /^\/v1\/(snapshot|query\/.*\/execute|agent\/(monitor|metrics\/stream))/;
 
 /** `datacenter`: this gateway's. */
-export function turnOf(request: UpstreamRequest, datacenter: string): Turn {
+export function queueKeyOf(request: UpstreamRequest, datacenter: string): QueueKey {
   const { method, path, client = '' } = request;
   const other = otherDatacenterOf(path, datacenter);
   const priority = priorityOf(method, path);

@@ -1,11 +1,11 @@
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import type { Release } from '../../../src/kernel/slots.ts';
-import { requestClasses, type RequestClass, type Turn } from './request-classes.ts';
+import { requestClasses, type RequestClass, type QueueKey } from './request-classes.ts';
 
 /** For one client in one class. So a flood gets only its own requests refused. */
 const waitingMax = 4096;
 
-interface Waiter extends Turn {
+interface Waiter extends QueueKey {
   readonly end: (release: Release | undefined) => void;
 }
 
@@ -47,23 +47,24 @@ export class RequestPlaces {
   }
 
   /** Undefined: the client has too many requests waiting, `waitMs` is over, or the signal has aborted. */
-  take(turn: Turn, signal: AbortSignal, waitMs: number): Release | Promise<Release | undefined> {
-    if (this.#waiting === 0 && this.#mayTake(turn, this.#free(turn.requestClass))) return this.#grant(turn);
-    const { waiting } = this.#classes[turn.requestClass];
-    if (signal.aborted || waiting.sizeOf(turn.client) >= waitingMax) return Promise.resolve(undefined);
+  take(queueKey: QueueKey, signal: AbortSignal, waitMs: number): Release | Promise<Release | undefined> {
+    if (this.#waiting === 0 && this.#mayTake(queueKey, this.#free(queueKey.requestClass)))
+      return this.#grant(queueKey);
+    const { waiting } = this.#classes[queueKey.requestClass];
+    if (signal.aborted || waiting.sizeOf(queueKey.client) >= waitingMax) return Promise.resolve(undefined);
     return new Promise((resolve) => {
       const end: Waiter['end'] = (release) => {
         clearTimeout(timer);
         signal.removeEventListener('abort', giveUp);
-        waiting.delete(turn.client, waiter);
+        waiting.delete(queueKey.client, waiter);
         this.#waiting -= 1;
         resolve(release);
       };
       const giveUp = (): void => end(undefined);
-      const waiter = { ...turn, end };
+      const waiter = { ...queueKey, end };
       const timer = setTimeout(giveUp, waitMs);
       signal.addEventListener('abort', giveUp);
-      waiting.add(turn.client, waiter);
+      waiting.add(queueKey.client, waiter);
       this.#waiting += 1;
       this.#serve();
     });
@@ -84,7 +85,7 @@ export class RequestPlaces {
     return Math.max(0, common) + Math.max(0, own);
   }
 
-  #mayTake({ requestClass, client, list }: Turn, free: number): boolean {
+  #mayTake({ requestClass, client, list }: QueueKey, free: number): boolean {
     const isSlow = requestClass === 'long' || requestClass === 'abroad' || list !== undefined;
     const room = list === undefined ? free : Math.min(free, this.#listsMax - this.#lists[list]);
     return room > (isSlow ? (this.#classes[requestClass].takenBy.get(client) ?? 0) : 0);
@@ -106,18 +107,18 @@ export class RequestPlaces {
     return undefined;
   }
 
-  #grant(turn: Turn): Release {
-    this.#count(turn, 1);
+  #grant(queueKey: QueueKey): Release {
+    this.#count(queueKey, 1);
     let isReleased = false;
     return () => {
       if (isReleased) return;
       isReleased = true;
-      this.#count(turn, -1);
+      this.#count(queueKey, -1);
       this.#serve();
     };
   }
 
-  #count({ requestClass, client, list }: Turn, by: number): void {
+  #count({ requestClass, client, list }: QueueKey, by: number): void {
     if (list !== undefined) this.#lists[list] += by;
     const state = this.#classes[requestClass];
     const ofClient = (state.takenBy.get(client) ?? 0) + by;

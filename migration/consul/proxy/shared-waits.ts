@@ -4,7 +4,7 @@ import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { ownReply, unreachable } from '../../../compat/proxy/replies.ts';
 import { jitterFraction, type UpstreamRequest } from '../../../compat/proxy/upstream-request.ts';
 import { isNewer, pollOf, watchOf, type WatchQuestion } from './watch-question.ts';
-import { turnOf, type Turn } from './request-classes.ts';
+import { queueKeyOf, type QueueKey } from './request-classes.ts';
 import { WatchQueue } from './watch-queue.ts';
 
 /** How one blocking query at Consul ended. */
@@ -28,12 +28,16 @@ export interface SharedWaitsOptions {
   readonly placesMax: (watches: number) => number;
   /**
    * Whether Consul must never have more queries than so many places. It keeps a cancelled query until its wait is over. So none is
-   * cancelled then, and half of the places get only short waits, which leaves room for turns.
+   * cancelled then, and half of the places get only short waits, so that other watches can have them soon.
    */
   readonly isStrict: (places: number) => boolean;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
   /** Forwards a request for one client. */
-  readonly alone: (request: UpstreamRequest, signal: AbortSignal, turn: Turn) => Promise<ProxiedReply>;
+  readonly alone: (
+    request: UpstreamRequest,
+    signal: AbortSignal,
+    queueKey: QueueKey,
+  ) => Promise<ProxiedReply>;
 }
 
 interface Waiter {
@@ -51,8 +55,8 @@ interface Poll {
   readonly index: bigint;
   readonly startedMs: number;
   readonly waitMs: number;
-  /** Other watches are waiting for a connection, so this query ends after its turn. */
-  readonly isTurn: boolean;
+  /** Other watches are waiting for a connection, so this query ends after its time slice. */
+  readonly isTimeSliced: boolean;
   readonly control: AbortController;
 }
 
@@ -61,7 +65,7 @@ interface Watch {
   readonly key: string;
   readonly question: WatchQuestion;
   /** That of its first client. */
-  readonly turn: Turn;
+  readonly queueKey: QueueKey;
   readonly waiters: Set<Waiter>;
   poll: Poll | undefined;
   /** The longest wait of its next query. */
@@ -71,11 +75,11 @@ interface Watch {
 /** A response that arrives this soon after a client's request may have left Consul before that request. Guess. */
 const underWayMs = 500;
 
-/** With more watches than places: how long it may take until each watch has had a turn. Guess. */
+/** With more watches than slots, each watch should get a time slice within this time. The value is a guess. */
 const roundMs = 4000;
-/** The longest turn, and the most turns that may begin in a second. Guesses. */
-const turnMsMax = 2000;
-const turnsPerSecondMax = 200;
+/** The longest time slice, and the most slices that may begin in a second. Both are guesses. */
+const sliceMsMax = 2000;
+const slicesPerSecondMax = 200;
 
 /** How late the end of a wait may arrive, beside what Consul adds: the time to Consul and back. Guess. */
 const lateMs = 250;
@@ -89,8 +93,8 @@ const crowd = 100;
 
 /**
  * Clients that ask Consul the same blocking query with the same token share one query there. With more watches than
- * places the watches take turns. No change is missed between two turns: Consul compares indexes, and answers the next query
- * at once.
+ * places (connections or HTTP/2 streams), each watch gets a slot for a time slice, round-robin. No change is missed between two
+ * slices: Consul compares indexes, and answers the next query at once.
  */
 export class SharedWaits {
   readonly #options: SharedWaitsOptions;
@@ -98,13 +102,13 @@ export class SharedWaits {
   readonly #queue = new WatchQueue<Watch>();
   /** The watches that have a place. The oldest come first. */
   readonly #polling = new Set<Watch>();
-  readonly #count: Readonly<Record<'polls' | 'turns' | 'shared' | 'alone', (by?: number) => void>>;
+  readonly #count: Readonly<Record<'polls' | 'slices' | 'shared' | 'alone', (by?: number) => void>>;
   /** Queries that nobody waits for, and that keep their places. */
   readonly #abandoned = new Set<Poll>();
   #isStrict = false;
   #watchers = 0;
   #places = 0;
-  #turn: NodeJS.Timeout | undefined;
+  #sliceTimer: NodeJS.Timeout | undefined;
   #closed = false;
 
   constructor(options: SharedWaitsOptions) {
@@ -112,7 +116,7 @@ export class SharedWaits {
     const { metrics } = options.gateway;
     this.#count = {
       polls: metrics.counter('proxy.watch_polls'),
-      turns: metrics.counter('proxy.watch_turns'),
+      slices: metrics.counter('proxy.watch_turns'),
       shared: metrics.counter('proxy.watch_answers', { how: 'shared' }),
       alone: metrics.counter('proxy.watch_answers', { how: 'alone' }),
     };
@@ -150,7 +154,7 @@ export class SharedWaits {
     const { key, question, index, waitMs, unblocked } = asked;
     const { gateway, alone } = this.#options;
     // Without its index, the monitor of a semaphore would pass for a list.
-    const turn = turnOf({ ...request, blocksMs: undefined }, gateway.datacenter);
+    const queueKey = queueKeyOf({ ...request, blocksMs: undefined }, gateway.datacenter);
     let watch = this.#watches.get(key);
     if (watch === undefined) {
       const { size } = this.#watches;
@@ -158,7 +162,7 @@ export class SharedWaits {
       watch = {
         key,
         question,
-        turn,
+        queueKey,
         waiters: new Set(),
         poll: undefined,
         waitMsMax: Math.round(share * waitMsMax),
@@ -180,9 +184,9 @@ export class SharedWaits {
         this.#count[typeof reply === 'string' ? 'alone' : 'shared']();
         // The monitor of a semaphore must not wait behind the watchers of large prefixes, which look alike.
         const own =
-          reply === 'alone' && turn.list === 'monitor'
-            ? { requestClass: turn.requestClass, client: turn.client }
-            : turn;
+          reply === 'alone' && queueKey.list === 'monitor'
+            ? { requestClass: queueKey.requestClass, client: queueKey.client }
+            : queueKey;
         resolve(typeof reply === 'string' ? alone(unblocked, signal, own) : reply);
       };
       const gone = (): void => end('gone');
@@ -210,7 +214,7 @@ export class SharedWaits {
 
   close(): void {
     this.#closed = true;
-    clearTimeout(this.#turn);
+    clearTimeout(this.#sliceTimer);
     const reply = ownReply(unreachable('this gateway stops'));
     for (const watch of [...this.#watches.values()])
       for (const waiter of [...watch.waiters]) waiter.end(reply);
@@ -249,7 +253,7 @@ export class SharedWaits {
 
   /** Gives free places to the watches that wait for one. */
   #pump(): void {
-    clearTimeout(this.#turn);
+    clearTimeout(this.#sliceTimer);
     if (this.#closed) return;
     this.#places = this.#options.placesMax(this.wanted);
     this.#isStrict = this.#options.isStrict(this.#places);
@@ -258,7 +262,7 @@ export class SharedWaits {
       if (watch === undefined) break;
       this.#begin(watch);
     }
-    if (this.#queue.size > 0 && this.#canEndQueries()) this.#takeTurns();
+    if (this.#queue.size > 0 && this.#canEndQueries()) this.#rotate();
   }
 
   /**
@@ -266,20 +270,20 @@ export class SharedWaits {
    * queries, ending one gains nothing.
    */
   #canEndQueries(): boolean {
-    return !this.#isStrict && this.#polling.size <= this.#places && this.#turnMs() <= waitMsMax;
+    return !this.#isStrict && this.#polling.size <= this.#places && this.#sliceMs() <= waitMsMax;
   }
 
-  /** Ends the oldest query whose turn is over. If there is none, sets a timer for the end of the oldest turn. */
-  #takeTurns(): void {
+  /** Ends the oldest query whose time slice is over. If there is none, sets a timer for the end of the oldest slice. */
+  #rotate(): void {
     const nowMs = this.#options.gateway.clock.monoMs();
-    const turnMs = this.#turnMs();
+    const sliceMs = this.#sliceMs();
     for (const watch of this.#polling) {
       const { poll } = watch;
-      if (poll === undefined || poll.isTurn || this.#queue.keepsPlace(watch, this.#places)) continue;
-      if (this.#isAbroadFull && watch.turn.requestClass !== 'abroad') continue;
-      const leftMs = poll.startedMs + turnMs - nowMs;
+      if (poll === undefined || poll.isTimeSliced || this.#queue.keepsPlace(watch, this.#places)) continue;
+      if (this.#isAbroadFull && watch.queueKey.requestClass !== 'abroad') continue;
+      const leftMs = poll.startedMs + sliceMs - nowMs;
       if (leftMs > 0) {
-        this.#turn = setTimeout(() => this.#pump(), leftMs);
+        this.#sliceTimer = setTimeout(() => this.#pump(), leftMs);
         return;
       }
       this.#again(watch);
@@ -289,10 +293,10 @@ export class SharedWaits {
     }
   }
 
-  #turnMs(): number {
+  #sliceMs(): number {
     const places = this.#places;
     const rounds = Math.max(1, this.#watches.size / places);
-    return Math.max((places * 1000) / turnsPerSecondMax, Math.min(turnMsMax, roundMs / rounds));
+    return Math.max((places * 1000) / slicesPerSecondMax, Math.min(sliceMsMax, roundMs / rounds));
   }
 
   #begin(watch: Watch): void {
@@ -305,7 +309,7 @@ export class SharedWaits {
     }
     if (index === undefined) return;
     this.#queue.count(watch, 1);
-    const isAbroad = watch.turn.requestClass === 'abroad';
+    const isAbroad = watch.queueKey.requestClass === 'abroad';
     const crowded =
       this.#queue.size > 0 &&
       (isAbroad ? this.wanted : this.#watches.size) > this.#places &&
@@ -313,13 +317,13 @@ export class SharedWaits {
     const wantedMs = Math.min(watch.waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
     watch.waitMsMax = waitMsMax;
     const isShort = crowded || (this.#isStrict && (isAbroad ? 4 : 2) * (this.#taken + 1) > this.#places);
-    const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#turnMs())) : wantedMs;
+    const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#sliceMs())) : wantedMs;
     const control = new AbortController();
-    const poll: Poll = { index, startedMs, waitMs, isTurn: crowded, control };
+    const poll: Poll = { index, startedMs, waitMs, isTimeSliced: crowded, control };
     watch.poll = poll;
     this.#polling.add(watch);
     this.#count.polls();
-    if (crowded) this.#count.turns();
+    if (crowded) this.#count.slices();
     const request = pollOf(watch.question, index, waitMs);
     void this.#options
       .poll(request, control.signal)

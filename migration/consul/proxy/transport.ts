@@ -176,17 +176,17 @@ export class Transport {
 
   send(request: UpstreamRequest, signal: AbortSignal, staysAtAddress = false): Promise<Sent> {
     return this.#restartWait === undefined
-      ? this.#inTurn(request, signal, staysAtAddress)
+      ? this.#tryAddresses(request, signal, staysAtAddress)
       : this.#overRestart(this.#restartWait, request, signal);
   }
 
   async #overRestart(restartWait: RestartWait, request: UpstreamRequest, signal: AbortSignal): Promise<Sent> {
     await restartWait.over;
-    const first = await this.#inTurn(request, signal, false);
+    const first = await this.#tryAddresses(request, signal, false);
     if (first.kind === 'response' || !/^ECONN(REFUSED|RESET)$/.test(first.code)) return first;
     if (!restartWait.begin() || !(first.unsent || isIdempotent(request))) return first;
     await restartWait.over;
-    const second = await this.#inTurn(request, signal, false);
+    const second = await this.#tryAddresses(request, signal, false);
     return second.kind === 'response' ? second : { ...second, unsent: first.unsent && second.unsent };
   }
 
@@ -206,7 +206,7 @@ export class Transport {
   /**
    * Tries the addresses in turn. A request that Consul may have seen is sent again only if it is a read or a renewal.
    */
-  async #inTurn(request: UpstreamRequest, signal: AbortSignal, staysAtAddress: boolean): Promise<Sent> {
+  async #tryAddresses(request: UpstreamRequest, signal: AbortSignal, staysAtAddress: boolean): Promise<Sent> {
     let last: Extract<Sent, { kind: 'failed' }> = { kind: 'failed', unsent: true, code: 'no address' };
     const order = staysAtAddress ? [this.health.current] : this.health.order;
     // Consul may have closed a connection just now. So the first address is tried twice.
@@ -214,8 +214,8 @@ export class Transport {
     const untilMs = this.#gateway.clock.monoMs() + this.#settings.timeoutMs + (request.blocksMs ?? 0);
     while (open.length > 0) {
       const at = open.find((each) => !this.health.isInTrouble(each)) ?? open[0] ?? 0;
-      const turn = open.indexOf(at);
-      open = open.filter((_, i) => i !== turn);
+      const position = open.indexOf(at);
+      open = open.filter((_, i) => i !== position);
       const startedMs = this.#gateway.clock.monoMs();
       const outcome = await this.#once(at, request, signal);
       if (outcome.kind === 'response') {

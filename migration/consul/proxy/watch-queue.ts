@@ -1,14 +1,16 @@
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
-import type { Turn } from './request-classes.ts';
+import type { QueueKey } from './request-classes.ts';
 
 /** Monitors of locks go first while they have less than this share of the places. */
 const monitorShare = 1 / 2;
 
 /**
- * The watches that wait for a place at Consul. Monitors of locks go first, and otherwise clients take turns. A query for a silent
- * datacenter overstays its turn, so each other datacenter leaves as many places to the rest as it has.
+ * The watches that wait for a place at Consul. Monitors of locks go first, and otherwise the queue is fair among clients.
+ *
+ * A query for an unreachable datacenter keeps its slot beyond its time slice. So another datacenter gets a further slot only while
+ * it has fewer than the slots that no other datacenter uses. Of 40 slots, one datacenter gets 20 at most, and a second one 10.
  */
-export class WatchQueue<Watch extends { readonly turn: Turn }> {
+export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
   readonly #monitors = new FairQueue<Watch>();
   readonly #others = new FairQueue<Watch>();
   readonly #running = { monitor: 0, abroad: 0 };
@@ -24,31 +26,32 @@ export class WatchQueue<Watch extends { readonly turn: Turn }> {
   }
 
   add(watch: Watch): void {
-    this.#queueOf(watch).add(watch.turn.client, watch);
+    this.#queueOf(watch).add(watch.queueKey.client, watch);
   }
 
   delete(watch: Watch): void {
-    this.#queueOf(watch).delete(watch.turn.client, watch);
+    this.#queueOf(watch).delete(watch.queueKey.client, watch);
   }
 
   /** Removes the watch that gets a free one of so many places. Undefined: none may have it. */
   take(places: number): Watch | undefined {
-    const mayGo = ({ turn }: Watch): boolean =>
-      turn.requestClass !== 'abroad' ||
-      Math.max(1, this.#runningByDatacenter.get(turn.client) ?? 0) < places - this.#running.abroad;
+    const mayGo = ({ queueKey }: Watch): boolean =>
+      queueKey.requestClass !== 'abroad' ||
+      Math.max(1, this.#runningByDatacenter.get(queueKey.client) ?? 0) < places - this.#running.abroad;
     const first = this.#running.monitor < monitorShare * places ? this.#monitors.take() : undefined;
     return first ?? this.#others.take(mayGo) ?? this.#monitors.take();
   }
 
-  /** Whether the watch keeps its place while others take turns. */
-  keepsPlace({ turn }: Watch, places: number): boolean {
+  /** Whether the watch keeps its place while others get only time slices. */
+  keepsPlace({ queueKey }: Watch, places: number): boolean {
     return (
-      turn.requestClass === 'monitor' && this.#running.monitor + this.#monitors.size <= monitorShare * places
+      queueKey.requestClass === 'monitor' &&
+      this.#running.monitor + this.#monitors.size <= monitorShare * places
     );
   }
 
   /** To be called with 1 when a query of the watch begins, and with -1 when it ends. */
-  count({ turn: { requestClass, client } }: Watch, by: 1 | -1): void {
+  count({ queueKey: { requestClass, client } }: Watch, by: 1 | -1): void {
     if (requestClass === 'monitor' || requestClass === 'abroad') this.#running[requestClass] += by;
     if (requestClass !== 'abroad') return;
     const running = (this.#runningByDatacenter.get(client) ?? 0) + by;
@@ -56,7 +59,7 @@ export class WatchQueue<Watch extends { readonly turn: Turn }> {
     else this.#runningByDatacenter.set(client, running);
   }
 
-  #queueOf({ turn }: Watch): FairQueue<Watch> {
-    return turn.requestClass === 'monitor' ? this.#monitors : this.#others;
+  #queueOf({ queueKey }: Watch): FairQueue<Watch> {
+    return queueKey.requestClass === 'monitor' ? this.#monitors : this.#others;
   }
 }

@@ -70,7 +70,7 @@ export class ListPart<Item = unknown> implements Part {
   #wakers: Wakers | undefined;
   /** Counts the calls of `forget`. A comparison that began before one is not enough. */
   #forgotten = 0;
-  /** The watch that was sent before the last reading. `sent` resolves when it has had its turn in the request budget. */
+  /** The watch that was sent before the last reading. `sent` resolves when the request budget has let it go. */
   #early: { readonly sent: Promise<void>; readonly ended: Promise<unknown> } | undefined;
 
   constructor(deps: ReplicationDeps, spec: ListSpec<Item>) {

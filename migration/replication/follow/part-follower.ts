@@ -3,7 +3,7 @@
 // Promise: replication costs what has changed, and knows how far it may be behind.
 //
 // Mechanism: Consul has no list of changes. So its data is divided into *parts* (part.ts), each with a cheap probe. A part that
-// has a *watch* blocks on its probe. The others are polled in turns, and only after the index of their table has moved. The
+// has a *watch* blocks on its probe. The others are polled round-robin, and only after the index of their table has moved. The
 // transport only sets the number of watches.
 //
 // Rules:
@@ -49,7 +49,7 @@ export class PartFollower {
     return this.#loops.size;
   }
 
-  add(part: Part, inherited: Inherited, rule: Pick<Shared, 'ruleTurns' | 'ruleAwake'>): PartLoop {
+  add(part: Part, inherited: Inherited, rule: Pick<Shared, 'ruleSlots' | 'ruleAwake'>): PartLoop {
     const table = this.tables[part.table];
     const loop = new PartLoop(this.#deps, { table, watches: this.watches, ...rule }, part, inherited);
     this.#loops.add(loop);

@@ -39,7 +39,7 @@ export class Table {
   readonly awake = new Set<TableMember>();
   /** The latest time up to which a silent watch has counted as current. */
   silentMs = -Infinity;
-  readonly turns = new Slots(looksAtOnce);
+  readonly slots = new Slots(looksAtOnce);
   readonly watchDelay = new WatchDelay();
   readonly task: Task;
   readonly #deps: ReplicationDeps;

@@ -60,7 +60,7 @@ export class Watches {
   }
 
   /**
-   * Resolves when the watches that now wait to start have had their turn. A part ages until its watch has started, so the initial
+   * Resolves when the watches that now wait to start have started. A part ages until its watch has started, so the initial
    * copy must not read parts faster than that.
    */
   async started(signal: AbortSignal): Promise<void> {

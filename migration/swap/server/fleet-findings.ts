@@ -36,10 +36,10 @@ export async function quorumProblem(consul: Api): Promise<string | undefined> {
 }
 
 /**
- * Why this is not the turn of this server. A command records its move before it asks, so of two commands at least one sees the
+ * Why this server must wait before it moves its ports. A command records its move before it asks, so of two commands at least one sees the
  * other. That needs no lock, which a crash could leave behind.
  */
-export function turnProblem({ gateways }: StatusBody, own: string): string | undefined {
+export function otherMoveProblem({ gateways }: StatusBody, own: string): string | undefined {
   const problems = gateways.flatMap(({ name, status }) => {
     const { state, isConsulServing = true } = status?.parts?.server ?? {};
     if (name === own) return [];
@@ -69,7 +69,7 @@ export async function fleetProblem(
       return 'the gateways are no complete group: all need the same grapevine.region';
     if (status.source === null || joined.some((each) => each.status?.known !== true))
       return 'the gateways have not begun the migration: "journalctl -u grapevine-agent" says why';
-    return turnProblem(status, config.nodeName);
+    return otherMoveProblem(status, config.nodeName);
   } catch (error) {
     return `the gateway of this server does not respond, and "sudo systemctl start grapevine-agent" starts it: ${errorText(error)}`;
   }

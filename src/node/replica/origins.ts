@@ -43,7 +43,7 @@ export class Origins {
   #headSeq: number;
   #refMax = 0;
   /** Where `findEmpty` goes on. */
-  #emptyTurn = 0;
+  #emptyCursor = 0;
 
   constructor(store: Store, own: OriginId, nodeId: string) {
     this.#store = store;
@@ -175,8 +175,8 @@ export class Origins {
   findEmpty(limit: number): void {
     const all = this.all();
     for (let i = 0; i < Math.min(limit, all.length); i++) {
-      this.#emptyTurn = (this.#emptyTurn + 1) % all.length;
-      const origin = all[this.#emptyTurn] as Origin;
+      this.#emptyCursor = (this.#emptyCursor + 1) % all.length;
+      const origin = all[this.#emptyCursor] as Origin;
       if (origin === this.#own || origin.isEmpty) continue;
       origin.isEmpty = isNone(this.#store.byDots(origin.ref, 1, Number.MAX_SAFE_INTEGER));
     }

@@ -316,7 +316,7 @@ test('every token of such a crowd gets its result, also from a store that is dow
   expect(await kinds()).toEqual(new Set(['unavailable']));
 });
 
-test('hosts take turns with their new tokens, and requests with one token go on in their order', async () => {
+test('the queue of new tokens is fair among hosts, and requests with one token go on in their order', async () => {
   const cache = cacheWith('extend-cache');
   const ended: string[] = [];
   const ask = async (name: string, secret: string, host?: string): Promise<void> => {

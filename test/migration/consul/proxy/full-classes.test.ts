@@ -93,7 +93,7 @@ test("a client's write waits for one of another client's hundred", async () => {
 });
 
 test.each(['kv/lock?consistent', 'kv/semaphore/?recurse&consistent', 'session/info/id?'])(
-  'the monitor %s gets the next place among watches that take turns, and keeps it',
+  'the monitor %s gets the next place among watches that get time slices, and keeps it',
   async (path) => {
     await fill('GET kv/a?index=1');
     const before = consul.seen.length;

@@ -175,7 +175,7 @@ test('each client asks itself for an answer that is too long to share', async ()
   }
 }, 30_000);
 
-test('with more watches than connections, the watches take turns, and no change is lost', async () => {
+test('with more watches than connections, the watches get time slices, and no change is lost', async () => {
   await open(8);
   const keys = many(40).map((at) => `k${at}`);
   for (const key of keys) source.set(key, 'first');

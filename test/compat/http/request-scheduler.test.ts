@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import type { HttpRequest } from '../../../compat/http/exchange.ts';
-import { RequestTurns } from '../../../compat/http/request/request-turns.ts';
+import { RequestScheduler } from '../../../compat/http/request/request-scheduler.ts';
 import { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
 import { Scheduler, type EventLoop } from '../../../src/kernel/scheduler.ts';
 
@@ -10,10 +10,10 @@ function busyLoop() {
   const begun: string[] = [];
   const loop: EventLoop = { monoMs: () => begun.length, defer: (callback) => deferred.push(callback) };
   const accepting = new AcceptingLoop(loop);
-  const turns = new RequestTurns(loop, accepting);
+  const requestScheduler = new RequestScheduler(loop, accepting);
   const send = (line: string, token = 'job', headers = {}): void => {
     const [method, url] = line.split(' ');
-    turns.run({ method, url, headers, socket: {} } as HttpRequest, token, () => begun.push(line));
+    requestScheduler.run({ method, url, headers, socket: {} } as HttpRequest, token, () => begun.push(line));
   };
   /** Returns how many requests it has begun. */
   const round = (): number => {
@@ -22,7 +22,7 @@ function busyLoop() {
     return begun.length - before;
   };
   for (let n = 0; n < 1000; n++) send('PUT /v1/txn');
-  return { turns, accepting, begun, deferred, send, round };
+  return { requestScheduler, accepting, begun, deferred, send, round };
 }
 
 test('a round begins only a slice of the requests, and the loop rests after the last', () => {
@@ -56,16 +56,16 @@ test.each([
 });
 
 test('a crowd of connections is accepted in rounds that do little else, but starves nobody', () => {
-  const { turns, round } = busyLoop();
+  const { requestScheduler, round } = busyLoop();
   const counts = Array.from({ length: 900 }, () => {
-    turns.accepted();
+    requestScheduler.accepted();
     return round();
   });
   expect(counts.filter((count) => count > 0)).toHaveLength(14);
 });
 
 test('long tasks wait for such a crowd too, while a renewal does not', async () => {
-  const { turns, accepting, begun, send, round } = busyLoop();
+  const { requestScheduler, accepting, begun, send, round } = busyLoop();
   const scheduler = new Scheduler(accepting, { sliceSteps: 1 });
   let slices = 0;
   function* longTask(): Generator<void, void> {
@@ -80,7 +80,7 @@ test('long tasks wait for such a crowd too, while a renewal does not', async () 
     }
   };
   await run(900, () => {
-    turns.accepted();
+    requestScheduler.accepted();
     send('PUT /v1/session/renew/id');
   });
   expect(begun.filter((line) => line.includes('renew'))).toHaveLength(900);

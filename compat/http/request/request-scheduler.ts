@@ -1,8 +1,8 @@
 // Keeps the rounds of the event loop short, however many requests arrive.
 //
-// Requests begin only while the round's slice lasts. The rest wait for later rounds, where their clients take turns. Priority requests
-// have a slice and a queue of their own, and do not wait for new connections to be accepted. Blocking queries have their own too,
-// since one change brings thousands back at once.
+// Requests begin only while the round's slice lasts. The rest wait for later rounds, in a queue that is fair among clients.
+// Priority requests have a slice and a queue of their own, and do not wait for new connections to be accepted. Blocking queries
+// have their own too, since one change brings thousands back at once.
 
 import type { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
@@ -16,7 +16,7 @@ import type { HttpRequest } from '../exchange.ts';
 /** The count also bounds the work that a request causes in later rounds. */
 const [sliceMs, sliceRequests] = [4, 256];
 
-export class RequestTurns {
+export class RequestScheduler {
   readonly #accepting: AcceptingLoop;
   readonly #priority: SlicedQueue;
   readonly #blocking: SlicedQueue;
@@ -34,7 +34,7 @@ export class RequestTurns {
     this.#accepting.accepted();
   }
 
-  /** Calls `begin` now if this round has room, and otherwise in the client's turn. */
+  /** Calls `begin` now if this round has room, and otherwise queues it. */
   run({ method = '', url = '', headers, socket }: HttpRequest, token: string, begin: () => void): void {
     const priority = priorityOf(method, url);
     const queue =
