@@ -113,10 +113,10 @@ function decided({ Zone: zone, DecidedBySource, Phase }: Why, nowMs: number): st
   }
   if (zone === null) return 'by nobody: this datacenter was not founded, or this gateway has not joined it';
   const since = ago(zone.Since, nowMs);
-  const place = zone.Region === '' ? '' : ` (${zone.Region})`;
+  const regionText = zone.Region === '' ? '' : ` (${zone.Region})`;
   const state = zone.Problem === '' ? 'it can be reached' : zone.Problem;
   return (
-    `by ${ownerName(zone)}${place}, who owns ${zoneName(zone)} since term ${zone.Term}` +
+    `by ${ownerName(zone)}${regionText}, who owns ${zoneName(zone)} since term ${zone.Term}` +
     `${since === '' ? '' : `, ${since}`} (${causeText(zone)}); ${state}`
   );
 }

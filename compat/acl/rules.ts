@@ -1,7 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import type { HclBody, HclItem, HclNode } from '../config/hcl.ts';
 import { isBody, parsePolicySyntax } from './policy-syntax.ts';
-import { placeIn } from '../../src/kernel/place-in.ts';
+import { lineAndColumn } from '../../src/kernel/line-and-column.ts';
 
 /** What a rule grants. Each level has all that the ones before it have; `list` exists for keys only. */
 export const levels = ['deny', 'read', 'list', 'write'] as const;
@@ -259,7 +259,7 @@ function addRepeatedAttributes(text: string, node: HclNode, refusals: string[]):
     if (!isAssigned || key === undefined || seen === undefined) continue;
     const spelling = key.kind === 'string' ? JSON.stringify(key.text) : key.text;
     if (seen.has(spelling)) {
-      const argument = `The argument ${JSON.stringify(spelling)} at ${placeIn(text, key.at)}`;
+      const argument = `The argument ${JSON.stringify(spelling)} at ${lineAndColumn(text, key.at)}`;
       refusals.push(unparsable(`${argument} was already set. Each argument can only be defined once`));
     }
     seen.add(spelling);

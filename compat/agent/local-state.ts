@@ -254,11 +254,11 @@ export class LocalState {
   }
 
   publishesCheck(id: string): boolean {
-    const hasPlace = (checkId: string): boolean => {
+    const hasService = (checkId: string): boolean => {
       const serviceId = this.checks.get(checkId)?.definition.serviceId ?? '';
       return serviceId === '' || this.publishesService(serviceId);
     };
-    return this.checks.spellingsOf(id).findLast(hasPlace) === id;
+    return this.checks.spellingsOf(id).findLast(hasService) === id;
   }
 
   publishedServices(): readonly LocalService[] {

@@ -82,7 +82,7 @@ function withoutDots(path: string): string {
 }
 
 /** Where to connect. Without a host name that is this machine. */
-export function placeOf(url: GoUrl): { readonly host: string; readonly port: number } {
+export function hostPortOf(url: GoUrl): { readonly host: string; readonly port: number } {
   const { name, port } = nameAndPort(url);
   return {
     host: name.replaceAll(/[[\]]/g, '') || 'localhost',

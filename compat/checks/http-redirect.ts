@@ -5,7 +5,7 @@ import {
   fromByteString,
   goUrlText,
   parseGoUrl,
-  placeOf,
+  hostPortOf,
   resolveGoUrl,
   toByteString,
 } from './go-url.ts';
@@ -112,7 +112,7 @@ const secretNames = new Set(['authorization', 'www-authenticate', 'cookie', 'coo
  * Host header only for relative redirects.
  */
 function headerForHop(hop: Hop, url: GoUrl, relative: boolean): CheckHeader {
-  const [from, to] = [placeOf(hop.url).host.toLowerCase(), placeOf(url).host.toLowerCase()];
+  const [from, to] = [hostPortOf(hop.url).host.toLowerCase(), hostPortOf(url).host.toLowerCase()];
   const sameSite = to === from || to.endsWith(`.${from}`);
   const kept = Object.entries(hop.header).filter(([name]) => {
     const lower = name.toLowerCase();

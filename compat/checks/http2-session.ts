@@ -14,11 +14,11 @@ export async function openSession(
   tls: ClientTlsSettings | undefined,
   signal: AbortSignal,
 ): Promise<ClientHttp2Session> {
-  const place = splitHostPort(address);
-  if ('problem' in place) throw new Error(`dial tcp: ${place.problem}`);
+  const hostPort = splitHostPort(address);
+  if ('problem' in hostPort) throw new Error(`dial tcp: ${hostPort.problem}`);
   const { connect } = await import('node:http2');
-  const origin = new URL(`${tls ? 'https' : 'http'}://${authorityOf(place).replace(/%.*\]/, ']')}`);
-  const socket = await dial(kind, { ...place, tls, protocols: ['h2'] }, signal);
+  const origin = new URL(`${tls ? 'https' : 'http'}://${authorityOf(hostPort).replace(/%.*\]/, ']')}`);
+  const socket = await dial(kind, { ...hostPort, tls, protocols: ['h2'] }, signal);
   // Its streams and pings report the error.
   return connect(origin, { createConnection: () => socket, settings }).on('error', () => undefined);
 }

@@ -71,7 +71,7 @@ function askDocker(
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const asked = request({
-      ...placeOf(process.env['DOCKER_HOST'] || 'unix:///var/run/docker.sock'),
+      ...hostPortOf(process.env['DOCKER_HOST'] || 'unix:///var/run/docker.sock'),
       method,
       path,
       signal,
@@ -90,7 +90,7 @@ function askDocker(
   });
 }
 
-function placeOf(
+function hostPortOf(
   host: string,
 ): { readonly socketPath: string } | { readonly host: string; readonly port: number } {
   const [, kind, rest = ''] = /^(unix|npipe|tcp|http):\/\/(.*)$/.exec(host) ?? [];

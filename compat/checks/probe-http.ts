@@ -8,7 +8,7 @@ import { checkTls } from './check-tls.ts';
 import { startDeadline, type Deadline } from './deadline.ts';
 import type { CheckDefinition } from './definition.ts';
 import { goNetworkError } from './go-errors.ts';
-import { basicAuthorization, hostHeader, placeOf, requestTarget } from './go-url.ts';
+import { basicAuthorization, hostHeader, hostPortOf, requestTarget } from './go-url.ts';
 import {
   checkTarget,
   type Hop,
@@ -98,7 +98,7 @@ async function send(
     maxHeaderSize: headerBytesMax,
   };
   // No connection is kept between runs, because it would hide that the server no longer accepts new ones.
-  const to = { ...placeOf(hop.url), tls, protocols: ['h2', 'http/1.1'] };
+  const to = { ...hostPortOf(hop.url), tls, protocols: ['h2', 'http/1.1'] };
   const socket = tls && ((await dial('httpCheck', to, signal)) as TLSSocket);
   // With a body that is a string, Node would encode the head as UTF-8 once more.
   const body = hop.body === '' ? undefined : Buffer.from(hop.body);
@@ -200,6 +200,6 @@ function errorText(error: unknown, hop: Hop, run: Run): string {
   if (run.deadline.timedOut()) {
     return 'context deadline exceeded (Client.Timeout exceeded while awaiting headers)';
   }
-  const text = goNetworkError(error, 'tcp', authorityOf(placeOf(hop.url)));
+  const text = goNetworkError(error, 'tcp', authorityOf(hostPortOf(hop.url)));
   return text.startsWith('tls: first record') ? 'http: server gave HTTP response to HTTPS client' : text;
 }

@@ -1,6 +1,6 @@
 import { HclScanner, HclSyntaxError, type HclToken } from './hcl-tokens.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import { placeIn } from '../../src/kernel/place-in.ts';
+import { lineAndColumn } from '../../src/kernel/line-and-column.ts';
 
 /**
  * The values of HCL version 1, the language of Consul's `.hcl` files. Parsers of HCL 2, the language of Terraform,
@@ -48,7 +48,7 @@ export function parseHclTree(source: string): Result<HclBody, string> {
     return ok(new Parser(source).file());
   } catch (error) {
     if (!(error instanceof HclSyntaxError)) throw error;
-    return err(`At ${placeIn(source, error.at)}: ${error.message}`);
+    return err(`At ${lineAndColumn(source, error.at)}: ${error.message}`);
   }
 }
 

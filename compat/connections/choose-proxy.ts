@@ -2,7 +2,7 @@ import { BlockList, isIP } from 'node:net';
 import { connectionKinds, type ConnectionKind } from './kinds.ts';
 import { joinHostPort } from '../../src/kernel/host-port.ts';
 
-export interface Place {
+export interface HostPort {
   /** A name, or an IP address without brackets. */
   readonly host: string;
   readonly port: number;
@@ -15,21 +15,21 @@ export interface Place {
 export function chooseProxy(
   kind: ConnectionKind,
   scheme: 'http' | 'https',
-  { host, port }: Place,
+  { host, port }: HostPort,
   env: NodeJS.ProcessEnv = process.env,
 ): URL | undefined {
   if (!connectionKinds[kind].takesProxy) return undefined;
   const read = (name: string): string => env[name.toUpperCase()] || env[name] || '';
   const given = read(`${scheme}_proxy`);
   if (given === '' || host === 'localhost') return undefined;
-  const place = { host: host.toLowerCase().replace(/%.*/, ''), port };
+  const hostPort = { host: host.toLowerCase().replace(/%.*/, ''), port };
   const exempt = ['127.0.0.0/8', '::1', ...read('no_proxy').toLowerCase().split(',')];
-  if (exempt.some((entry) => covers(entry.trim(), place))) return undefined;
+  if (exempt.some((entry) => covers(entry.trim(), hostPort))) return undefined;
   return URL.parse(given.includes('://') ? given : `http://${given}`) ?? undefined;
 }
 
 /** An entry of `NO_PROXY` is `*`, a network, or an address or domain with an optional port. `.example.com` covers only subdomains. */
-function covers(entry: string, { host, port }: Place): boolean {
+function covers(entry: string, { host, port }: HostPort): boolean {
   if (entry === '*') return true;
   const [, network, bits] = /^(.+)\/(\d+)$/.exec(entry) ?? [];
   if (network !== undefined) return isInNetwork(host, network, Number(bits));
@@ -50,13 +50,13 @@ function isInNetwork(address: string, network: string, bits: number): boolean {
 }
 
 /** `host:port`, with brackets around an IPv6 address. */
-export function authorityOf({ host, port }: Place): string {
+export function authorityOf({ host, port }: HostPort): string {
   return joinHostPort(host, port);
 }
 
 const usualPorts: Readonly<Record<string, number>> = { 'http:': 80, 'https:': 443 };
 
 /** Where the URL of a server or a proxy leads. The usual port of SOCKS is 1080. */
-export function placeOfUrl({ hostname, port, protocol }: URL): Place {
+export function hostPortOfUrl({ hostname, port, protocol }: URL): HostPort {
   return { host: hostname.replaceAll(/^\[|\]$/g, ''), port: Number(port || (usualPorts[protocol] ?? 1080)) };
 }

@@ -1,12 +1,12 @@
 import { connect as connectTcp, type Socket } from 'node:net';
 import { connect as connectTls, type ConnectionOptions } from 'node:tls';
 import { lookup } from '../../src/io/host/lookup.ts';
-import { authorityOf, chooseProxy, placeOfUrl, type Place } from './choose-proxy.ts';
+import { authorityOf, chooseProxy, hostPortOfUrl, type HostPort } from './choose-proxy.ts';
 import { clientTls, indicatedName, type ClientTlsSettings } from './client-tls.ts';
 import type { ConnectionKind } from './kinds.ts';
 import { tunnelByHttp, tunnelBySocks } from './tunnel.ts';
 
-export interface Destination extends Place {
+export interface Destination extends HostPort {
   /** Unset: the connection has no TLS. */
   readonly tls?: ClientTlsSettings | undefined;
   /** Offered in the handshake (ALPN). */
@@ -46,7 +46,7 @@ export async function dialProxy(kind: ConnectionKind, proxy: URL, signal: AbortS
     if (!/^https?:$/.test(proxy.protocol) && !isSocks(proxy))
       throw new Error(`its scheme must be http, https or socks5, not ${proxy.protocol.slice(0, -1)}`);
     return await open(
-      placeOfUrl(proxy),
+      hostPortOfUrl(proxy),
       proxy.protocol === 'https:' ? clientTls(kind, {}) : undefined,
       signal,
     );
@@ -57,16 +57,16 @@ export async function dialProxy(kind: ConnectionKind, proxy: URL, signal: AbortS
 
 /** Connects without a proxy. */
 export function open(
-  { host, port }: Place,
+  { host, port }: HostPort,
   tls: ConnectionOptions | undefined,
   signal: AbortSignal,
 ): Promise<Socket> {
   return new Promise((resolve, reject) => {
     signal.throwIfAborted();
-    const place = { host, port, lookup };
+    const hostPort = { host, port, lookup };
     const socket = tls
-      ? connectTls({ ...place, servername: indicatedName(host), ...tls })
-      : connectTcp(place);
+      ? connectTls({ ...hostPort, servername: indicatedName(host), ...tls })
+      : connectTcp(hostPort);
     const abort = (): void => void socket.destroy(signal.reason as Error);
     signal.addEventListener('abort', abort, { once: true });
     socket.once('close', () => signal.removeEventListener('abort', abort));
@@ -77,7 +77,7 @@ export function open(
 
 /** It has no code, which would be taken for that of the server, and does not show the proxy's password. */
 function proxyError(proxy: URL, cause: unknown): Error {
-  return new Error(`proxy ${authorityOf(placeOfUrl(proxy))}: ${reasonOf(cause)}`, { cause });
+  return new Error(`proxy ${authorityOf(hostPortOfUrl(proxy))}: ${reasonOf(cause)}`, { cause });
 }
 
 /** A failure to reach any of several addresses has no message of its own. */

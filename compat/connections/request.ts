@@ -3,7 +3,7 @@ import { Agent as HttpsAgent } from 'node:https';
 import type { Duplex } from 'node:stream';
 import { callbackify } from 'node:util';
 import { lookup } from '../../src/io/host/lookup.ts';
-import { authorityOf, chooseProxy, placeOfUrl } from './choose-proxy.ts';
+import { authorityOf, chooseProxy, hostPortOfUrl } from './choose-proxy.ts';
 import type { ClientTlsSettings } from './client-tls.ts';
 import { dial, dialProxy, isSocks, open, type Destination } from './dial.ts';
 import type { ConnectionKind } from './kinds.ts';
@@ -50,8 +50,8 @@ export function requestOn(
   wrap: (socket: Duplex) => Duplex,
 ): ClientRequest {
   try {
-    const place = { host: to.host, port: to.port, defaultPort: to.tls ? 443 : 80 };
-    return request({ ...place, ...head, createConnection: () => wrap(socket) });
+    const hostPort = { host: to.host, port: to.port, defaultPort: to.tls ? 443 : 80 };
+    return request({ ...hostPort, ...head, createConnection: () => wrap(socket) });
   } catch (error) {
     socket.destroy();
     throw error;
@@ -75,7 +75,7 @@ export async function sendRequest(
   { method = 'GET', headers = {}, body, signal, tls = {}, proxy }: UrlRequest,
 ): Promise<IncomingMessage> {
   if (!/^https?:$/.test(url.protocol)) throw new Error(`unsupported protocol scheme ${url.protocol}`);
-  const to = { ...placeOfUrl(url), tls: url.protocol === 'https:' ? tls : undefined, proxy };
+  const to = { ...hostPortOfUrl(url), tls: url.protocol === 'https:' ? tls : undefined, proxy };
   const login = proxyAuthorization(url)['Proxy-Authorization'];
   const sent = await beginRequest(kind, to, {
     method,

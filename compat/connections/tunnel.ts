@@ -2,7 +2,7 @@ import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import { unescape } from 'node:querystring';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { authorityOf, placeOfUrl, type Place } from './choose-proxy.ts';
+import { authorityOf, hostPortOfUrl, type HostPort } from './choose-proxy.ts';
 
 /** The header with the user and password of a proxy's URL, if it has them. */
 export function proxyAuthorization({ username, password }: URL): Readonly<Record<string, string>> {
@@ -11,9 +11,9 @@ export function proxyAuthorization({ username, password }: URL): Readonly<Record
   return { 'Proxy-Authorization': `Basic ${pair.toString('base64')}` };
 }
 
-/** Asks an HTTP proxy, at the other end of `socket`, to connect it to `place`. */
-export function tunnelByHttp(socket: Socket, proxy: URL, place: Place): Promise<void> {
-  const path = authorityOf(place);
+/** Asks an HTTP proxy, at the other end of `socket`, to connect it to `hostPort`. */
+export function tunnelByHttp(socket: Socket, proxy: URL, hostPort: HostPort): Promise<void> {
+  const path = authorityOf(hostPort);
   const headers = { Host: path, Connection: 'keep-alive', ...proxyAuthorization(proxy) };
   return new Promise((resolve, reject) => {
     request({ method: 'CONNECT', path, headers, createConnection: () => socket })
@@ -28,7 +28,7 @@ export function tunnelByHttp(socket: Socket, proxy: URL, place: Place): Promise<
 }
 
 /** The same for SOCKS 5. A host name is sent as text, and the proxy looks it up. */
-export async function tunnelBySocks(socket: Socket, proxy: URL, { host, port }: Place): Promise<void> {
+export async function tunnelBySocks(socket: Socket, proxy: URL, { host, port }: HostPort): Promise<void> {
   const { SocksClient } = await import('socks');
   const login = proxy.username !== '' && {
     userId: unescape(proxy.username),
@@ -37,7 +37,7 @@ export async function tunnelBySocks(socket: Socket, proxy: URL, { host, port }: 
   await SocksClient.createConnection({
     command: 'connect',
     existing_socket: socket,
-    proxy: { type: 5, ...placeOfUrl(proxy), ...login },
+    proxy: { type: 5, ...hostPortOfUrl(proxy), ...login },
     destination: { host, port },
   }).catch((error: Error) => {
     // Its error has these options, with the password.

@@ -61,7 +61,7 @@ function srvRecords(
 ): Records {
   const answers: DnsRecord[] = [];
   const additionals: DnsRecord[] = [];
-  const places = new Set<string>();
+  const targets = new Set<string>();
   let metaBytes = 0;
   for (const endpoint of endpoints) {
     const { node, service } = endpoint;
@@ -71,10 +71,10 @@ function srvRecords(
       service.taggedAddresses,
       context.translateWan,
     );
-    const place = JSON.stringify([node.node, address, portOf(endpoint, context)]);
-    if (places.has(place)) continue;
+    const target = JSON.stringify([node.node, address, portOf(endpoint, context)]);
+    if (targets.has(target)) continue;
     if (answers.length >= context.answersMax) break;
-    places.add(place);
+    targets.add(target);
     const records = endpointRecords(question, endpoint, ttl, context);
     answers.push(...records.answers);
     additionals.push(...records.additionals);

@@ -194,7 +194,7 @@ export class QueryHandler {
         config: this.#config,
         datacenter,
         translateWanAddrs,
-        catalogOf: (place) => (place === datacenter ? catalog : undefined),
+        catalogOf: (askedDatacenter) => (askedDatacenter === datacenter ? catalog : undefined),
         isListed: () => false,
         executed: () => ({ kind: 'unknown' }),
         random,
@@ -271,33 +271,36 @@ export class QueryHandler {
       config: this.#config,
       datacenter,
       translateWanAddrs,
-      catalogOf: (place) => {
-        const sink = place === datacenter ? this.#options.responses?.() : undefined;
-        const ask = remote?.(place);
+      catalogOf: (askedDatacenter) => {
+        const sink = askedDatacenter === datacenter ? this.#options.responses?.() : undefined;
+        const ask = remote?.(askedDatacenter);
         isRemote ??= ask !== undefined;
         if (ask === undefined)
-          return place === datacenter
+          return askedDatacenter === datacenter
             ? {
                 ...observedCatalog(visibleCatalog(dnsCatalog(view, this.#memo, reading), caller), sink),
                 distances: () => this.#options.distanceOf,
               }
             : undefined;
         if (gatewayKnows !== undefined) {
-          if (place === datacenter) return reading.gatewayCatalog(place, ask);
-          if (reading.result(`datacenter ${place}`, () => gatewayKnows(place)) !== true) return undefined;
+          if (askedDatacenter === datacenter) return reading.gatewayCatalog(askedDatacenter, ask);
+          if (reading.result(`datacenter ${askedDatacenter}`, () => gatewayKnows(askedDatacenter)) !== true)
+            return undefined;
         }
-        const there = observedCatalog(reading.catalog(place, ask), sink);
+        const there = observedCatalog(reading.catalog(askedDatacenter, ask), sink);
         return {
           ...there,
           instances: (service, onlyPassing) =>
-            this.#copied(asked, place, service, onlyPassing) ?? there.instances(service, onlyPassing),
+            this.#copied(asked, askedDatacenter, service, onlyPassing) ??
+            there.instances(service, onlyPassing),
         };
       },
-      isListed: (place) => reading.result(`listed ${place}`, () => isListed?.(place) ?? true) === true,
-      executed: (name, place) => {
-        const ask = remote?.(place);
+      isListed: (askedDatacenter) =>
+        reading.result(`listed ${askedDatacenter}`, () => isListed?.(askedDatacenter) ?? true) === true,
+      executed: (name, askedDatacenter) => {
+        const ask = remote?.(askedDatacenter);
         isRemote ??= ask !== undefined;
-        return this.#executed(asked, name, place, ask);
+        return this.#executed(asked, name, askedDatacenter, ask);
       },
       random,
       nowMs: wallMs(),
@@ -315,27 +318,29 @@ export class QueryHandler {
   /** The usable instances in a copy that is recent enough; undefined if the datacenter must be asked. */
   #copied(
     { caller, reading }: Asked,
-    place: string,
+    askedDatacenter: string,
     service: string,
     onlyPassing: boolean,
   ): readonly Endpoint[] | undefined {
     const { allowStale, staleMsMax } = this.#config;
     const copy =
-      allowStale && caller.refusal === undefined ? this.#options.copyOf?.(place, service) : undefined;
+      allowStale && caller.refusal === undefined
+        ? this.#options.copyOf?.(askedDatacenter, service)
+        : undefined;
     if (copy === undefined || copy.ageMs > staleMsMax) return undefined;
-    const all = reading.result(`copy ${place} ${service}`, () => copy.instances()) ?? [];
+    const all = reading.result(`copy ${askedDatacenter} ${service}`, () => copy.instances()) ?? [];
     return all.filter(({ checks }) => isUsable(checks, onlyPassing)).map(endpointOf);
   }
 
   #executed(
     { caller, clientIp, reading }: Asked,
     name: string,
-    place: string,
+    askedDatacenter: string,
     ask: AskRemote | undefined,
   ): QueryResult {
-    const result = reading.result<QueryResult>(`query ${place} ${name}`, () => {
+    const result = reading.result<QueryResult>(`query ${askedDatacenter} ${name}`, () => {
       if (ask !== undefined) return executeRemote(ask, name, clientIp);
-      if (place !== this.#options.datacenter) return { kind: 'unknown' };
+      if (askedDatacenter !== this.#options.datacenter) return { kind: 'unknown' };
       const executed = this.#options.execute(name, caller, clientIp);
       return executed instanceof Promise ? executed.then(resultOf) : resultOf(executed);
     });

@@ -96,9 +96,10 @@ function targetOf(keyword: string, before: readonly string[], after: readonly st
     return before.length === 1 ? { kind: 'address', hex: before[0] as string } : invalid;
   }
   const hasPort = keyword === 'service' && after[1] === 'port';
-  const place = hasPort ? after.slice(2) : after;
-  if (place.length > 1 && !(place.length === 2 && place[1] === 'dc')) return invalid;
-  const datacenter = place[0];
+  const datacenterLabels = hasPort ? after.slice(2) : after;
+  if (datacenterLabels.length > 1 && !(datacenterLabels.length === 2 && datacenterLabels[1] === 'dc'))
+    return invalid;
+  const datacenter = datacenterLabels[0];
   if (keyword === 'connect' || keyword === 'ingress') return invalid;
   if (before.length === 0) return { kind: 'parent', datacenter };
   switch (keyword) {

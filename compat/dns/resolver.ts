@@ -309,8 +309,8 @@ function answerQuery(
   if (result.kind !== 'found') return { ...found([]), rcode: ResponseCode.servFail };
   const { service, endpoints, datacenter, ttl: given } = result;
   const ttl = given === '' ? serviceTtlSeconds(context.config, service) : ttlSecondsOf(given);
-  const place = answerContext(context, following, followsLeft, datacenter);
-  const { answers, additionals } = serviceRecords(question, endpoints, ttl, place);
+  const where = answerContext(context, following, followsLeft, datacenter);
+  const { answers, additionals } = serviceRecords(question, endpoints, ttl, where);
   if (answers.length === 0) return { ...nothingOfThisType(context), isForSubnet: true };
   return { ...found(answers, additionals), limited: true, isForSubnet: true };
 }
@@ -373,8 +373,8 @@ function answerReverse(question: Question, name: string, context: ResolverContex
     if (config.recursors.length > 0) return { kind: 'recurse' };
     return { kind: 'answer', ...withoutRecords(isReverseNetwork(name), own) };
   }
-  const place = node === undefined ? `${service}.service` : `${node}.node`;
-  const pointer = stringRecord('PTR', question.name, inDomain(`${place}.${datacenter}`, own), 0);
+  const where = node === undefined ? `${service}.service` : `${node}.node`;
+  const pointer = stringRecord('PTR', question.name, inDomain(`${where}.${datacenter}`, own), 0);
   const soa = question.type === RecordType.SOA ? [soaOf(own)] : [];
   return { kind: 'answer', ...found([pointer], [], soa) };
 }

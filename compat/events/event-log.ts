@@ -1,4 +1,4 @@
-import { eventReaches, type EventPlace, type UserEvent } from './user-event.ts';
+import { eventReaches, type EventReceiver, type UserEvent } from './user-event.ts';
 import { unpooled } from '../wire/unpooled.ts';
 import { SeenEvents } from './seen-events.ts';
 
@@ -17,7 +17,7 @@ export interface EventLogOptions {
   /** Left out: the Lamport time starts again with the process. */
   readonly keptTime?: KeptTime | undefined;
   /** What the filters of an event are matched against. Called for each event. */
-  readonly here: () => EventPlace;
+  readonly here: () => EventReceiver;
   /** Sends an event that was fired here to all other gateways. */
   readonly tell?: (event: UserEvent) => void;
   /** Called when the list has changed, so that reads with the topic `eventsTopic` are evaluated again. */

@@ -18,7 +18,7 @@ export interface UserEvent {
 }
 
 /** What filters are matched against: the node's name and the services of its agent. */
-export interface EventPlace {
+export interface EventReceiver {
   readonly nodeName: string;
   readonly services: readonly { readonly service: string; readonly tags: readonly string[] }[];
 }
@@ -82,12 +82,12 @@ function utf8Length(text: string): number {
 }
 
 /** Whether the filters of an event match this node and, if there is a service filter, one of its services. */
-export function eventReaches(event: UserEvent, place: EventPlace): boolean {
+export function eventReaches(event: UserEvent, receiver: EventReceiver): boolean {
   if (event.version !== 1) return false;
-  if (event.nodeFilter !== '' && !matcher(event.nodeFilter)(place.nodeName)) return false;
+  if (event.nodeFilter !== '' && !matcher(event.nodeFilter)(receiver.nodeName)) return false;
   if (event.serviceFilter === '') return true;
   const [isService, isTag] = [matcher(event.serviceFilter), matcher(event.tagFilter)];
-  return place.services.some(
+  return receiver.services.some(
     ({ service, tags }) => isService(service) && (event.tagFilter === '' || tags.some(isTag)),
   );
 }

@@ -1,7 +1,7 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { parseGoInteger } from '../filter/go-literal.ts';
 import { parseGoBool } from '../wire/go-numbers.ts';
-import { placeIn } from '../../src/kernel/place-in.ts';
+import { lineAndColumn } from '../../src/kernel/line-and-column.ts';
 
 // The language in the texts of a template: `${name.suffix}`, `${match(1)}`, `${match(2) == "" ? "a" : match(2)}`. It is
 // HashiCorp's interpolation language (HIL), with the types, operators and conversions of that one.
@@ -46,7 +46,7 @@ class Float {
 /** Ends the parsing or the evaluation of one text. */
 class InterpolationError extends Error {}
 
-/** Parses a text with expressions. The error names the place as line and column. */
+/** Parses a text with expressions. The error names the position as line and column. */
 export function parseInterpolated(text: string): Result<Interpolated, string> {
   if (text.length > interpolatedLengthMax)
     return err(`the text has more than ${interpolatedLengthMax} characters`);
@@ -202,14 +202,14 @@ class Parser {
       const value = /^\d+$/.test(number) ? Number(number) : new Float(Number(number));
       return () => value;
     }
-    const place = [this.#text, this.#at] as const;
+    const position = [this.#text, this.#at] as const;
     const name = this.#match(nameForm);
     if (name === undefined) this.#fail('expected an expression');
     if (name === 'true' || name === 'false') return () => name === 'true';
-    return this.#take('(') ? this.#call(name, place) : variable(name, place);
+    return this.#take('(') ? this.#call(name, position) : variable(name, position);
   }
 
-  #call(name: string, place: Place): Expression {
+  #call(name: string, position: Position): Expression {
     const given: Expression[] = [];
     while (!this.#take(')')) {
       if (given.length > 0) this.#expect(',');
@@ -217,11 +217,11 @@ class Parser {
     }
     return (scope) => {
       if (name !== 'match')
-        throw new InterpolationError(`${placeIn(...place)}: unknown function called: ${name}`);
+        throw new InterpolationError(`${lineAndColumn(...position)}: unknown function called: ${name}`);
       const [group] = given;
       if (group === undefined || given.length > 1) {
         throw new InterpolationError(
-          `${placeIn(...place)}: match: expected 1 arguments, got ${given.length}`,
+          `${lineAndColumn(...position)}: match: expected 1 arguments, got ${given.length}`,
         );
       }
       return charged(scope, scope.match(toInt(group(scope))));
@@ -259,10 +259,10 @@ class Parser {
 
   #fail(what: string): never {
     this.#space();
-    const place = placeIn(this.#text, this.#at);
+    const position = lineAndColumn(this.#text, this.#at);
     const next = this.#text.codePointAt(this.#at);
     const found = next === undefined ? 'the end' : JSON.stringify(String.fromCodePoint(next));
-    throw new InterpolationError(`parse error at ${place}: ${what} but found ${found}`);
+    throw new InterpolationError(`parse error at ${position}: ${what} but found ${found}`);
   }
 }
 
@@ -276,7 +276,7 @@ function isSpace(code: number): boolean {
 }
 
 /** A text and an offset. Line and column are worked out only for an error, because that reads all before the offset. */
-type Place = readonly [text: string, at: number];
+type Position = readonly [text: string, at: number];
 
 function charged({ budget }: Evaluation, text: string): string {
   budget.characters -= text.length;
@@ -284,12 +284,12 @@ function charged({ budget }: Evaluation, text: string): string {
   return text;
 }
 
-function variable(name: string, place: Place): Expression {
+function variable(name: string, position: Position): Expression {
   return (scope) => {
     const { variables } = scope;
     const value = Object.hasOwn(variables, name) ? variables[name] : undefined;
     if (value === undefined)
-      throw new InterpolationError(`${placeIn(...place)}: unknown variable accessed: ${name}`);
+      throw new InterpolationError(`${lineAndColumn(...position)}: unknown variable accessed: ${name}`);
     return charged(scope, value);
   };
 }

@@ -89,7 +89,7 @@ function scopeOf(prefix: string, name: string, regexp: RE2JS | undefined): Scope
   };
 }
 
-/** Changes every text of a service query. `path` names its place as Go does. Stops at the first error. */
+/** Changes every text of a service query. `path` names its position as Go does. Stops at the first error. */
 function mapTexts(
   service: ServiceQuery,
   change: (text: string, path: string) => Result<string, string>,

@@ -20,7 +20,7 @@ import type { RunningFleet } from '../fleet/gossip-fleet.ts';
 import { stateName } from './archive-format.ts';
 import { behindText, catchUp } from './catch-up.ts';
 import { OpenArchive, SnapshotFailure, type Target } from './open-archive.ts';
-import { expectRoom, newPlace, removePlace } from './work-directory.ts';
+import { expectRoom, newWorkDirectory, removeWorkDirectory } from './work-directory.ts';
 
 const chunkBytes = 1024 * 1024;
 const [repeatMs, stepMsMax] = [5000, 3_600_000];
@@ -115,7 +115,7 @@ export class OwnPart {
   readonly #target: Target & { readonly directory: string };
   #last = { id: '', number: 0, reply: Promise.resolve<Uint8Array>(new Uint8Array()) };
   #idle: NodeJS.Timeout | undefined;
-  #place: string | undefined;
+  #workDirectory: string | undefined;
   #archive: OpenArchive | undefined;
 
   constructor(fleet: RunningFleet, target: Target & { readonly directory: string }) {
@@ -143,12 +143,12 @@ export class OwnPart {
   }
 
   async #run(step: Step): Promise<Restored | void> {
-    const file = (): string => join(must(this.#place), stateName);
+    const file = (): string => join(must(this.#workDirectory), stateName);
     switch (step.kind) {
       case 'begin':
         await this.#end();
-        this.#place = newPlace(this.#target.directory);
-        return expectRoom(this.#place, 2 * step.bytes);
+        this.#workDirectory = newWorkDirectory(this.#target.directory);
+        return expectRoom(this.#workDirectory, 2 * step.bytes);
       case 'chunk': {
         const bytes = await promisify(inflate)(step.deflated, { maxOutputLength: chunkBytes });
         return appendFile(file(), bytes, { mode: 0o600 });
@@ -167,9 +167,9 @@ export class OwnPart {
   }
 
   async #end(): Promise<void> {
-    const place = this.#place;
+    const workDirectory = this.#workDirectory;
     this.#archive?.close();
-    this.#archive = this.#place = undefined;
-    if (place !== undefined) await removePlace(place);
+    this.#archive = this.#workDirectory = undefined;
+    if (workDirectory !== undefined) await removeWorkDirectory(workDirectory);
   }
 }

@@ -19,7 +19,7 @@ import type { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import type { Restored } from '../../src/state/restore/restore.ts';
 import { lacks, leftOut, sessionsLeftOut } from './notes.ts';
 import { failureText, OpenArchive, SnapshotFailure } from './open-archive.ts';
-import { expectRoom, newPlace, removePlace } from './work-directory.ts';
+import { expectRoom, newWorkDirectory, removeWorkDirectory } from './work-directory.ts';
 import { must } from '../../src/kernel/assert.ts';
 
 export interface SnapshotsOptions {
@@ -65,12 +65,12 @@ export class Snapshots {
     mirrored: readonly string[] = [],
   ): Promise<AsyncIterable<Uint8Array>> {
     const { gateway, view, fleetMs } = this.#options;
-    const place = newPlace(this.#options.directory);
+    const workDirectory = newWorkDirectory(this.#options.directory);
     try {
-      const stateFile = join(place, stateName);
+      const stateFile = join(workDirectory, stateName);
       const takenMs = fleetMs();
       const notes = [...outdated, ...lacks(view, mirrored)];
-      const copied = this.#copying.then(() => this.#copy(place, stateFile));
+      const copied = this.#copying.then(() => this.#copy(workDirectory, stateFile));
       this.#copying = copied.catch(() => undefined);
       const index = await copied;
       const stateBytes = (await stat(stateFile)).size;
@@ -95,10 +95,10 @@ export class Snapshots {
       );
       return readThenRemove(
         writeArchive({ meta, stateFile, stateBytes, modifiedAt: new Date(takenMs) }),
-        place,
+        workDirectory,
       );
     } catch (error) {
-      await removePlace(place);
+      await removeWorkDirectory(workDirectory);
       throw error;
     }
   }
@@ -110,23 +110,23 @@ export class Snapshots {
   ): Promise<RestoreResult> {
     if (this.#restoring) return refusedRestore('another snapshot is being restored');
     this.#restoring = true;
-    let place: string | undefined;
+    let workDirectory: string | undefined;
     try {
-      place = newPlace(this.#options.directory);
-      return await this.#restoreFrom(archive, place, restorer);
+      workDirectory = newWorkDirectory(this.#options.directory);
+      return await this.#restoreFrom(archive, workDirectory, restorer);
     } finally {
       this.#restoring = false;
-      if (place !== undefined) await removePlace(place);
+      if (workDirectory !== undefined) await removeWorkDirectory(workDirectory);
     }
   }
 
   /** Returns the index of the copy. */
-  async #copy(place: string, stateFile: string): Promise<number> {
+  async #copy(workDirectory: string, stateFile: string): Promise<number> {
     const { database, gateway, highestIndex } = this.#options;
     const { usedBytes, freeBytes } = database.size();
     // The raw copy has holes for free pages, and on Windows those take room.
-    await expectRoom(place, 2 * usedBytes + (process.platform === 'win32' ? freeBytes : 0));
-    const raw = join(place, 'raw');
+    await expectRoom(workDirectory, 2 * usedBytes + (process.platform === 'win32' ? freeBytes : 0));
+    const raw = join(workDirectory, 'raw');
     await database.backup(raw);
     const index = highestIndex();
     try {
@@ -145,10 +145,10 @@ export class Snapshots {
 
   async #restoreFrom(
     archive: AsyncIterable<Uint8Array>,
-    place: string,
+    workDirectory: string,
     restorer: Restorer,
   ): Promise<RestoreResult> {
-    const read = await readArchive(archive, place);
+    const read = await readArchive(archive, workDirectory);
     if (!read.ok) return refusedRestore(read.error);
     const { meta, stateFile } = read.value;
     if (meta.grapevine === undefined) {
@@ -205,14 +205,14 @@ function refusedRestore(message: string): RestoreResult {
  */
 function readThenRemove(
   stream: AsyncIterable<Uint8Array> & { destroy(): unknown },
-  place: string,
+  workDirectory: string,
 ): AsyncIterable<Uint8Array> {
   return {
     [Symbol.asyncIterator]() {
       const inner = stream[Symbol.asyncIterator]();
       const end = async (): Promise<void> => {
         stream.destroy();
-        await removePlace(place);
+        await removeWorkDirectory(workDirectory);
       };
       return {
         async next() {

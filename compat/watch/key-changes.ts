@@ -52,7 +52,7 @@ export class KeyChanges {
       prefix,
       this.#recent,
       this.#options,
-      this.#recent.placeAfter(index),
+      this.#recent.positionAfter(index),
       () => {
         if (this.#followers.delete(follower)) this.#byTopic.remove(follower, topics);
       },
@@ -64,10 +64,10 @@ export class KeyChanges {
 
   /** A commit changed these topics. */
   touch(topics: ReadonlySet<string>): void {
-    const place = this.#recent.end;
+    const position = this.#recent.end;
     this.#recent.note(topics, this.#options.index());
     if (this.#followers.size === 0) return;
-    for (const follower of this.#byTopic.affected(topics)) follower.changedFrom(place);
+    for (const follower of this.#byTopic.affected(topics)) follower.changedFrom(position);
   }
 
   /** Ends all followers. */
@@ -83,7 +83,7 @@ export class KeyFollower {
   readonly #options: KeyChangesOptions;
   readonly #onClose: () => void;
   /** From where on there are changes that it has not taken. Undefined: they are forgotten. 'none': there are none. */
-  #place: number | undefined | 'none';
+  #position: number | undefined | 'none';
   #wake = (): void => undefined;
   isClosed = false;
 
@@ -91,13 +91,13 @@ export class KeyFollower {
     prefix: string,
     recent: RecentKeys,
     options: KeyChangesOptions,
-    place: number | undefined,
+    position: number | undefined,
     onClose: () => void,
   ) {
     this.#prefix = prefix;
     this.#recent = recent;
     this.#options = options;
-    this.#place = place;
+    this.#position = position;
     this.#onClose = onClose;
   }
 
@@ -106,15 +106,15 @@ export class KeyFollower {
    * looked at; the next call goes on from now.
    */
   take(): readonly string[] | undefined {
-    const place = this.#place;
-    this.#place = 'none';
-    if (place === 'none') return [];
-    return place === undefined ? undefined : this.#recent.from(place, this.#prefix);
+    const position = this.#position;
+    this.#position = 'none';
+    if (position === 'none') return [];
+    return position === undefined ? undefined : this.#recent.from(position, this.#prefix);
   }
 
   /** Resolves with false when something has changed, and with true when nothing has for a while. */
   wait(): Promise<boolean> {
-    if (this.isClosed || this.#place !== 'none') return Promise.resolve(false);
+    if (this.isClosed || this.#position !== 'none') return Promise.resolve(false);
     return new Promise((resolve) => {
       // Those who came together do not all wake together.
       const ms = (quietMsMax / 2) * (1 + this.#options.random());
@@ -126,8 +126,8 @@ export class KeyFollower {
     });
   }
 
-  changedFrom(place: number): void {
-    if (this.#place === 'none') this.#place = place;
+  changedFrom(position: number): void {
+    if (this.#position === 'none') this.#position = position;
     this.#wake();
   }
 

@@ -1,12 +1,12 @@
 import { keyOfTopic, prefixOfManyKeys } from '../../src/state/topics.ts';
 
-/** Which keys changed lately, in order. A place in this order is a number that grows with every change. */
+/** Which keys changed lately, in order. A position in this order is a number that grows with every change. */
 export class RecentKeys {
   readonly #max: number;
   /** The topic of each change, and the index of its commit, which is no lower than the key's. */
   readonly #changes: string[] = [];
   readonly #indexes: number[] = [];
-  /** The place of the first of them. */
+  /** The position of the first of them. */
   #first = 0;
   /** All changes above this index are there. */
   #since: number;
@@ -17,7 +17,7 @@ export class RecentKeys {
     this.#max = max;
   }
 
-  /** The place behind the last change. */
+  /** The position behind the last change. */
   get end(): number {
     return this.#first + this.#changes.length;
   }
@@ -26,7 +26,7 @@ export class RecentKeys {
   note(topics: ReadonlySet<string>, index: number): void {
     for (const name of topics) {
       if (topics.size >= 2 * this.#max || prefixOfManyKeys(name) !== undefined) {
-        // There is no room for them, so every place so far is forgotten.
+        // There is no room for them, so every position so far is forgotten.
         this.#drop(this.#changes.length);
         this.#first += 1;
         this.#since = index;
@@ -39,18 +39,18 @@ export class RecentKeys {
     }
   }
 
-  /** The place of the first change above an index. Undefined: it may be forgotten. */
-  placeAfter(index: number): number | undefined {
+  /** The position of the first change above an index. Undefined: it may be forgotten. */
+  positionAfter(index: number): number | undefined {
     if (index < this.#since) return undefined;
     const at = this.#indexes.findLastIndex((each) => each <= index);
     return this.#first + at + 1;
   }
 
-  /** The keys below a prefix that changed from a place on, each once. Undefined: some are forgotten. */
-  from(place: number, prefix: string): readonly string[] | undefined {
-    if (place < this.#first) return undefined;
+  /** The keys below a prefix that changed from a position on, each once. Undefined: some are forgotten. */
+  from(position: number, prefix: string): readonly string[] | undefined {
+    if (position < this.#first) return undefined;
     const keys = new Set<string>();
-    for (let at = place - this.#first; at < this.#changes.length; at++) {
+    for (let at = position - this.#first; at < this.#changes.length; at++) {
       const key = keyOfTopic(this.#changes[at] as string) as string;
       if (key.startsWith(prefix)) keys.add(key);
     }

@@ -203,7 +203,7 @@ function leadershipPort({ loop }: RunningFleet, leadership: GroupLeadership): Le
   };
 }
 
-/** Polls beside the commits: a place in a log may be reached by a dot that leaves nothing behind. */
+/** Polls beside the commits: a position in a log may be reached by a dot that leaves nothing behind. */
 function untilSeen(
   { replica, fleet }: MigrationParts,
   origin: OriginId,

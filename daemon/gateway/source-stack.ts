@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { SourceMap, type SourceMapPayload } from 'node:module';
 
 /**
- * The stack of an error with places in the sources, where the built program has maps beside its files. They are read for
+ * The stack of an error with positions in the sources, where the built program has maps beside its files. They are read for
  * defects alone, so a start does not pay for them.
  */
 export function sourceStack(error: unknown): string {
@@ -10,10 +10,10 @@ export function sourceStack(error: unknown): string {
   const maps = new Map<string, SourceMap | undefined>();
   return stack.replaceAll(
     /([^\s(]+\.js):(\d+):(\d+)/g,
-    (place, file: string, line: string, column: string) => {
+    (frame, file: string, line: string, column: string) => {
       if (!maps.has(file)) maps.set(file, mapOf(file));
       const found = maps.get(file)?.findEntry(Number(line) - 1, Number(column) - 1);
-      if (found === undefined || !('originalSource' in found)) return place;
+      if (found === undefined || !('originalSource' in found)) return frame;
       const source = found.originalSource.replace(/^(\.\.\/)+/, '');
       return `${source}:${found.originalLine + 1}:${found.originalColumn + 1}`;
     },

@@ -41,7 +41,7 @@ import { remoteAliases } from '../../compat/host/remote-aliases.ts';
 import { ownKeyProofs } from '../../compat/light/key-proofs.ts';
 import { GatewayList } from '../../compat/light/gateway-list.ts';
 import { LastRun } from '../../compat/agent/last-run.ts';
-import type { EventPlace } from '../../compat/events/user-event.ts';
+import type { EventReceiver } from '../../compat/events/user-event.ts';
 import { unwritableFile } from '../../migration/swap/agent-paths.ts';
 
 /** A light agent whose checks run. It publishes nothing before `attach`, and opens no port before `listen`. */
@@ -107,7 +107,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
   const gateway = gatewayFacts(() => config, store.nodeId, options.version);
   let hasPorts = false;
   /** The heartbeat that publishes a change returns events from before it. So their filters see the services from before it too. */
-  let publishedServices: EventPlace['services'] = [];
+  let publishedServices: EventReceiver['services'] = [];
   const link: GatewayLink = new GatewayLink({
     gateways: new GatewayList({
       seeds: () => config.gateways,

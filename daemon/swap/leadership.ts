@@ -8,7 +8,7 @@ import { z } from 'zod';
 import { ownSessionNames } from '../../migration/consul/rules/keeper.ts';
 import { blocks, loses, note, type Finding } from '../../migration/swap/findings.ts';
 import type { Api } from '../../compat/client/api.ts';
-import type { Place } from '../../migration/swap/server/client-ports.ts';
+import type { ConsulPorts } from '../../migration/swap/server/client-ports.ts';
 import { hasUnits } from '../../migration/swap/server/consul-units.ts';
 import {
   hasSlowElections,
@@ -26,27 +26,30 @@ const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.str
 const snapshotMinutesMax = 5;
 
 /** What the restart of a leader would cost, as far as that is known without changing anything. */
-export async function leaderFindings(files: ServerFiles, place: Place): Promise<readonly Finding[]> {
-  const consul = apiOf(files, place);
+export async function leaderFindings(
+  files: ServerFiles,
+  consulPorts: ConsulPorts,
+): Promise<readonly Finding[]> {
+  const consul = apiOf(files, consulPorts);
   if (!(await leads(consul)) || !(await restartsAsLeader(files, consul))) return [];
-  const slow = await slowElectionText(files, place);
+  const slow = await slowElectionText(files, consulPorts);
   const lacksToken = files.consul.fleetAcl.enabled && snapshotToken(files) === undefined;
   return [
     slow !== undefined && ((await hasExpiringSessions(consul)) ? loses : note)(slow),
     lacksToken &&
       !(await hasRecentSnapshot(files)) &&
-      lacksSnapshot(files, place, "Consul's files have no management token"),
+      lacksSnapshot(files, consulPorts, "Consul's files have no management token"),
   ].filter((each) => each !== false);
 }
 
 /** Behind its gateway, and after an undo under systemd, such a Consul has a short timeout for elections. Undefined: the election will be quick. */
-async function slowElectionText(files: ServerFiles, place: Place): Promise<string | undefined> {
-  if (!hasSlowElections(files.consul) || (place === 'behind' && hasUnits())) return undefined;
+async function slowElectionText(files: ServerFiles, consulPorts: ConsulPorts): Promise<string | undefined> {
+  if (!hasSlowElections(files.consul) || (consulPorts === 'behind' && hasUnits())) return undefined;
   const { nodeName, bootstrap } = files.gateway;
   const slow =
     "Consul's leader cannot hand over before its restart, and the election can take so long that Vault and other clients give up their locks";
   if (bootstrap)
-    return place === 'front'
+    return consulPorts === 'front'
       ? undefined
       : `${slow}. To shorten it, first set "performance { raft_multiplier = ${quickMultiplier} }" in Consul's files. Do not restart or reload Consul for that`;
   const { gateways = [] } = (await readStatus(apiOf(files, 'gateway')).catch(() => undefined)) ?? {};
@@ -55,7 +58,7 @@ async function slowElectionText(files: ServerFiles, place: Place): Promise<strin
   );
   if (others.length === 0) return undefined;
   const names = others.map(({ name }) => name).join(', ');
-  return place === 'front'
+  return consulPorts === 'front'
     ? `${slow}. A swapped server calls it sooner, so swap ${names} first`
     : `${slow}. To shorten it, set "performance { raft_multiplier = ${quickMultiplier} }" in the files of ${names}, and restart Consul there first`;
 }
@@ -63,17 +66,17 @@ async function slowElectionText(files: ServerFiles, place: Place): Promise<strin
 /** Hands over the leadership, or takes a snapshot. That can take some seconds, so `findProblem` is asked after it. */
 export async function prepareLeader(
   files: ServerFiles,
-  place: Place,
+  consulPorts: ConsulPorts,
   findProblem: () => Promise<string | undefined>,
 ): Promise<readonly Finding[]> {
-  const consul = apiOf(files, place);
+  const consul = apiOf(files, consulPorts);
   if (!(await leads(consul))) return [];
   const answer = await consul.attempt('POST', transferPath);
   if (answer.ok && answer.value.status === 200) {
     say("This server has handed Consul's leadership to another one.");
     return [];
   }
-  const snapshot = await takeSnapshot(files, place);
+  const snapshot = await takeSnapshot(files, consulPorts);
   const problem = await findProblem();
   return [
     note(
@@ -106,19 +109,19 @@ function snapshotToken({ consul: { fleetAcl, given } }: ServerFiles): string | u
   return fleetAcl.initialManagementToken || replicating || process.env['CONSUL_HTTP_TOKEN'] || undefined;
 }
 
-async function takeSnapshot(files: ServerFiles, place: Place): Promise<Finding> {
-  const failure = await requestSnapshot(apiOf(files, place, snapshotToken(files)));
+async function takeSnapshot(files: ServerFiles, consulPorts: ConsulPorts): Promise<Finding> {
+  const failure = await requestSnapshot(apiOf(files, consulPorts, snapshotToken(files)));
   if (failure === undefined) return note('Consul restarts from a snapshot that this command took');
   return (await hasRecentSnapshot(files))
     ? note(
         `this command could take no snapshot (${failure}). Consul restarts from one of the last ${snapshotMinutesMax} minutes, and may for a moment not find newer tokens and sessions`,
       )
-    : lacksSnapshot(files, place, failure);
+    : lacksSnapshot(files, consulPorts, failure);
 }
 
-function lacksSnapshot(files: ServerFiles, place: Place, why: string): Finding {
+function lacksSnapshot(files: ServerFiles, consulPorts: ConsulPorts, why: string): Finding {
   // The gateway may be down during an undo.
-  const command = `consul snapshot save${place === 'behind' ? ` -http-addr=${urlOf(files.behind)}` : ''} FILE`;
+  const command = `consul snapshot save${consulPorts === 'behind' ? ` -http-addr=${urlOf(files.behind)}` : ''} FILE`;
   return loses(
     `Consul's leader has no recent snapshot (${why}). After its restart it may for a moment not find tokens and sessions, and clients such as Vault ` +
       `then give up their locks: run "${command}" on this server${files.consul.fleetAcl.enabled ? ', with a management token' : ''}, and repeat this command within ${snapshotMinutesMax} minutes`,

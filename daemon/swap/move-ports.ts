@@ -6,7 +6,7 @@ import { blocks, note, type Finding } from '../../migration/swap/findings.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { connectionFindings } from '../../migration/swap/server/access-findings.ts';
 import type { Api } from '../../compat/client/api.ts';
-import { idleMs, type Place } from '../../migration/swap/server/client-ports.ts';
+import { idleMs, type ConsulPorts } from '../../migration/swap/server/client-ports.ts';
 import {
   hasFailed,
   hasUnits,
@@ -68,23 +68,24 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
       ? refusal("the migration is finished, and Consul's data is outdated")
       : afterFinish(files, options);
 
-  const place = await findConsul(files);
+  const consulPorts = await findConsul(files);
   const goal = undo ? 'front' : 'behind';
   // A Consul that is down, or has moved already, is not ended.
-  const consul = place === undefined || place === goal ? undefined : apiOf(files, place);
-  if (place === undefined && before === 'joined')
+  const consul = consulPorts === undefined || consulPorts === goal ? undefined : apiOf(files, consulPorts);
+  if (consulPorts === undefined && before === 'joined')
     return refusal(`Consul does not listen at ${urlOf(files.front)}: start it first`);
   if (!passes(await inspectMove(files, settings, consul, options), force)) return refusedCode;
   if (options.dryRun === true) return done(`The ports of ${files.gateway.nodeName} can be moved.`);
 
-  const quick = await quickElectionHcl(files, place);
+  const quick = await quickElectionHcl(files, consulPorts);
   const flag = behindFlag(files, quick);
   if (consul !== undefined && files.gateway.bootstrap) {
     const hosts = (await liveMembers(consul)).filter(({ role }) => role === 'node');
     if (!passes(rememberHosts(files.consul, hosts), force)) return refusedCode;
   }
   const sessions = consul === undefined ? [] : await nodeSessions(files.consul, consul);
-  if (undo || before !== 'swapped' || place === 'front') record.write(undo ? 'to-consul' : 'to-gateway');
+  if (undo || before !== 'swapped' || consulPorts === 'front')
+    record.write(undo ? 'to-consul' : 'to-gateway');
   if (consul !== undefined) {
     // Autopilot may only now show an earlier restart. Another server's move is not waited for, because it would wait for this one.
     await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, settleMsMax));
@@ -103,8 +104,8 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
     await delay(2 * idleMs);
   }
   if (hasUnits()) await restartConsul(goal, undo ? quick : flag);
-  else if (place !== goal) return done(byHandText(files, flag, undo));
-  const returns = !undo && hasUnits() && (place === 'front' || before !== 'swapped');
+  else if (consulPorts !== goal) return done(byHandText(files, flag, undo));
+  const returns = !undo && hasUnits() && (consulPorts === 'front' || before !== 'swapped');
   let code = 0;
   await untilMoved(files, goal, options.timeoutMs, returns).finally(async () => {
     code = await nameEndedSessions(files, await findConsul(files));
@@ -124,14 +125,14 @@ const lossCode = 4;
  * Compares with the sessions from before Consul's restart, and returns the exit code. If Consul does not tell, a repetition of the
  * command asks again.
  */
-async function nameEndedSessions(files: ServerFiles, place: Place | undefined): Promise<number> {
+async function nameEndedSessions(files: ServerFiles, consulPorts: ConsulPorts | undefined): Promise<number> {
   const record = new SwapRecord(files.gateway);
   const before = record.sessions;
   if (before.length === 0) return 0;
   let now: readonly NodeSession[] | undefined;
-  if (place !== undefined)
+  if (consulPorts !== undefined)
     await lasting(async () => {
-      now = await nodeSessions(files.consul, apiOf(files, place)).catch(() => undefined);
+      now = await nodeSessions(files.consul, apiOf(files, consulPorts)).catch(() => undefined);
       return now === undefined ? 'Consul does not list its sessions yet' : undefined;
     }, settleMsMax);
   const alive = new Set(now?.map(sessionText));
@@ -166,7 +167,7 @@ async function afterFinish(files: ServerFiles, { dryRun = false }: MoveOptions):
 }
 
 /** Undefined: Consul is down. Whatever listens in front and is not known to be the gateway counts as Consul. */
-async function findConsul(files: ServerFiles): Promise<Place | undefined> {
+async function findConsul(files: ServerFiles): Promise<ConsulPorts | undefined> {
   // Only a gateway has this endpoint.
   const status = (await apiOf(files, 'front', '').statusOf('/v1/grapevine/ready')) ?? 0;
   if (status !== 404 && (await isListening(files.behind))) return 'behind';
@@ -217,7 +218,7 @@ function gatewaysProblem(files: ServerFiles, isUndo: boolean): Promise<string | 
 /** Resolves when Consul is a healthy voter at its new place. `returns`: if it does not start, it gets its ports back. */
 async function untilMoved(
   files: ServerFiles,
-  goal: Place,
+  goal: ConsulPorts,
   timeoutMs: number,
   returns: boolean,
 ): Promise<void> {
@@ -243,10 +244,10 @@ async function untilMoved(
 }
 
 /** A failed start behind the gateway ends the wait: in a few seconds, the other servers would end this machine's sessions. */
-async function startsAt(files: ServerFiles, place: Place, timeoutMs: number): Promise<boolean> {
-  const listens = async (): Promise<boolean> => (await findConsul(files)) === place;
+async function startsAt(files: ServerFiles, consulPorts: ConsulPorts, timeoutMs: number): Promise<boolean> {
+  const listens = async (): Promise<boolean> => (await findConsul(files)) === consulPorts;
   await lasting(async () => {
-    const isOver = (await listens()) || (place === 'behind' && (await hasFailed('grapevine-consul')));
+    const isOver = (await listens()) || (consulPorts === 'behind' && (await hasFailed('grapevine-consul')));
     return isOver ? undefined : 'Consul does not listen yet';
   }, timeoutMs);
   return listens();
@@ -264,9 +265,9 @@ async function returnPorts(files: ServerFiles, timeoutMs: number): Promise<strin
 }
 
 /** A short timeout makes a busy Consul elect more often, so only one whose leader cannot hand over gets it. */
-async function quickElectionHcl(files: ServerFiles, place: Place | undefined): Promise<string> {
+async function quickElectionHcl(files: ServerFiles, consulPorts: ConsulPorts | undefined): Promise<string> {
   const isTooSlow =
-    hasSlowElections(files.consul) && (await restartsAsLeader(files, apiOf(files, place ?? 'behind')));
+    hasSlowElections(files.consul) && (await restartsAsLeader(files, apiOf(files, consulPorts ?? 'behind')));
   return isTooSlow ? `performance { raft_multiplier = ${quickMultiplier} }` : '';
 }
 

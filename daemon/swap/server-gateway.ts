@@ -60,7 +60,7 @@ export class ServerGateway implements ServerHooks {
     this.#empty = isWithoutConsul ? new EmptyServer(files, this.#record, log) : undefined;
     this.#ports = new ClientPorts({
       record: this.#record,
-      isListening: (place) => isListening(files[place]),
+      isListening: (consulPorts) => isListening(files[consulPorts]),
       open: () => must(this.#started).openPorts(),
       close: () =>
         must(this.#started)

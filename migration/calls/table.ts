@@ -443,7 +443,7 @@ export const calls = {
     reply: z.object({ count: z.number(), names: z.array(z.string()) }).nullable(),
     limitMs: () => 1000,
   }),
-  /** Waits until the copier has sent Consul what hosts have published up to this place in a log. */
+  /** Waits until the copier has sent Consul what hosts have published up to this position in a log. */
   exportNow: call({
     topic: 'export-now',
     request: z.object({ head: logPosition, waitMs }),

@@ -1,15 +1,15 @@
 import { plural, shownKey } from '../../compat/text/format.ts';
-import type { Site as Place } from '../assess/model.ts';
+import type { Site as FarSite } from '../assess/model.ts';
 import { distancesOf, networkForms, siteMs } from '../consul/cluster/distances.ts';
 import type { Api } from '../../compat/client/api.ts';
 import type { Site } from '../swap/server/site.ts';
 
 /** Hosts that are near each other, and far from all of Consul's servers. Undefined: Consul has no coordinates to tell. */
-export async function readFarPlaces(
+export async function readFarSites(
   consul: Api,
   datacenter: string,
   { servers }: Site,
-): Promise<readonly Place[] | undefined> {
+): Promise<readonly FarSite[] | undefined> {
   // With `disable_coordinates` Consul responds with 401.
   const nodes = await consul
     .checked('/v1/coordinate/nodes', networkForms['/v1/coordinate/nodes'])
@@ -23,12 +23,12 @@ export async function readFarPlaces(
     leader: `${servers.at(-1)?.address}:0`,
   });
   if (leader === null) return undefined;
-  return sites.filter((place) => place.servers === 0 && place.toLeaderMs > siteMs);
+  return sites.filter((each) => each.servers === 0 && each.toLeaderMs > siteMs);
 }
 
 export const unknownDistances =
   'Consul has no coordinates of its nodes, so it is not known whether hosts are far from the servers. After the swap of the hosts, "grapevine status" says so.';
 
-export function placeText({ around, nodes, toLeaderMs }: Place): string {
+export function siteText({ around, nodes, toLeaderMs }: FarSite): string {
   return `${plural(nodes, 'host')} around ${shownKey(around)}, ${Math.round(toLeaderMs)} ms from Consul's leader`;
 }

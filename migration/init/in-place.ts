@@ -61,7 +61,7 @@ export function inPlace(basis: Basis, flags: readonly string[], federation?: Fed
     ...(federation ? (['share', 'follow'] as const) : []).flatMap((kind) =>
       inEach((fleet) => [{ kind, fleet }]),
     ),
-    ...addRegionSteps({ datacenter: basis.datacenter, flags }, basis.farPlaces),
+    ...addRegionSteps({ datacenter: basis.datacenter, flags }, basis.farSites),
   ];
   return {
     files: new Map(datacenters.map((each) => [fileOf(each.name), fileLines(basis, each, wan)])),

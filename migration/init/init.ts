@@ -17,7 +17,7 @@ import { meshFederationFindings, readSite, readWan, type Member, type Site } fro
 import { checkThisServer, containerText, findThisServer, readOnlyText } from './this-server.ts';
 import { addRegions } from './add-regions.ts';
 import { cpuLines, measureCpu } from './cpu-room.ts';
-import { placeText, readFarPlaces, unknownDistances } from './far-hosts.ts';
+import { siteText, readFarSites, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
 import { inPlace, type Federation } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
@@ -115,10 +115,10 @@ export async function init(options: InitOptions, say: (line: string) => void): P
       say(
         `Consul has ${plural(each.site.servers.length, 'server')} and ${plural(each.site.hosts.length, 'host')} in ${each.name}.`,
       );
-  const farPlaces = site.hosts.length === 0 ? [] : await readFarPlaces(consul, datacenter, site);
-  if (farPlaces === undefined) say(unknownDistances);
-  for (const place of farPlaces ?? [])
-    say(`Far from the servers: ${placeText(place)}. They need gateways of their own to work during a cut.`);
+  const farSites = site.hosts.length === 0 ? [] : await readFarSites(consul, datacenter, site);
+  if (farSites === undefined) say(unknownDistances);
+  for (const farSite of farSites ?? [])
+    say(`Far from the servers: ${siteText(farSite)}. They need gateways of their own to work during a cut.`);
   for (const each of [{ name: datacenter, site }, ...others])
     for (const { level, text } of each.site?.findings ?? [])
       if (level === 'note') say(`Warning: ${others.length > 0 ? `in ${each.name}, ` : ''}${text}.`);
@@ -152,7 +152,7 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   if (made !== undefined) say(made.line);
   const basis = {
     site,
-    farPlaces: farPlaces ?? [],
+    farSites: farSites ?? [],
     datacenter,
     fields: self.fields,
     directory,

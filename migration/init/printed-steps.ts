@@ -1,7 +1,7 @@
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
 import { addRegionCommand } from '../../compat/incident/clients/cut-text.ts';
 import { shellWord } from '../../compat/text/format.ts';
-import { placeText } from './far-hosts.ts';
+import { siteText } from './far-hosts.ts';
 import type { Fleet, Step, StepOf } from './way.ts';
 import { joinHostPort } from '../../src/kernel/host-port.ts';
 
@@ -146,9 +146,9 @@ function print(step: Step, runner: Runner): Printed {
     case 'add-regions':
       return {
         text:
-          `These hosts still depend on the gateways of another region: ${step.places.map(placeText).join('; ')}. ` +
+          `These hosts still depend on the gateways of another region: ${step.sites.map(siteText).join('; ')}. ` +
           'Give each such place three new machines, and fill in a name and their addresses. The command prints the remaining steps.',
-        commands: step.places.map(() => grapevine(step.fleet, addRegionCommand.replace('grapevine ', ''))),
+        commands: step.sites.map(() => grapevine(step.fleet, addRegionCommand.replace('grapevine ', ''))),
       };
     case 'move-zones':
       return {
@@ -293,14 +293,14 @@ function makeCertificates({ fleet: { datacenter }, domain, gateways }: StepOf<'m
   return {
     text: `Make the certificates with Consul's CA, which the hosts trust. Put ${authority}.pem and ${authority}-key.pem into the current directory first.`,
     commands: gateways.flatMap(({ address }) => {
-      const [place, signer] = [`tls-${address}`, `-ca=../${authority}.pem -key=../${authority}-key.pem`];
+      const [directory, signer] = [`tls-${address}`, `-ca=../${authority}.pem -key=../${authority}-key.pem`];
       const files = {
         'ca.pem': `${authority}.pem`,
-        'server.pem': `${place}/${made}.pem`,
-        'server-key.pem': `${place}/${made}-key.pem`,
+        'server.pem': `${directory}/${made}.pem`,
+        'server-key.pem': `${directory}/${made}-key.pem`,
       };
       return [
-        `(mkdir ${place} && cd ${place} && grapevine tls cert create -server -dc=${datacenter} -domain=${shellWord(domain)} ${signer} -additional-ipaddress=${address})`,
+        `(mkdir ${directory} && cd ${directory} && grapevine tls cert create -server -dc=${datacenter} -domain=${shellWord(domain)} ${signer} -additional-ipaddress=${address})`,
         ...Object.entries(files).map(([name, from]) => installForGateway(address, from, `tls/${name}`)),
       ];
     }),

@@ -27,7 +27,7 @@ const seedsMax = 64;
 
 /** A migration to gateways on machines of their own. */
 export function separate(basis: SeparateBasis): Way {
-  const { site, regions, token, sources, serverName, farPlaces } = basis;
+  const { site, regions, token, sources, serverName, farSites } = basis;
   const addresses = regions.flatMap((region) => region.addresses);
   const hostsFile = pathOf(basis, 'hosts.hcl');
   const files = new Map<string, readonly string[]>();
@@ -63,7 +63,7 @@ export function separate(basis: SeparateBasis): Way {
       hosts,
     },
     // Nothing tells which place a named region is in. If one is left without gateways, `status` names its hosts.
-    ...(regions.length > 1 ? [{ kind: 'move-zones', fleet } as const] : addRegionSteps(fleet, farPlaces)),
+    ...(regions.length > 1 ? [{ kind: 'move-zones', fleet } as const] : addRegionSteps(fleet, farSites)),
   ];
   return { files, steps };
 }

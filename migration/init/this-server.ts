@@ -144,11 +144,11 @@ const dryRunMsMax = 120_000;
 /** Makes the server's dry run with the gateway's file, as Consul's user. */
 function dryRun({ pid, uid, flags }: ThisServer, file: string): SpawnSyncReturns<string> {
   const own = process.getuid?.();
-  const place = mkdtempSync(join(tmpdir(), 'grapevine-init-'));
+  const directory = mkdtempSync(join(tmpdir(), 'grapevine-init-'));
   try {
-    const [copy, gid] = [join(place, 'grapevine-agent.hcl'), statusOf(pid, 'Gid')];
+    const [copy, gid] = [join(directory, 'grapevine-agent.hcl'), statusOf(pid, 'Gid')];
     copyFileSync(file, copy);
-    if (own !== uid) for (const path of [copy, place]) chownSync(path, uid, gid);
+    if (own !== uid) for (const path of [copy, directory]) chownSync(path, uid, gid);
     const groups = /^Groups:(.*)$/m
       .exec(textOf(`/proc/${pid}/status`))?.[1]
       ?.trim()
@@ -185,6 +185,6 @@ function dryRun({ pid, uid, flags }: ThisServer, file: string): SpawnSyncReturns
       timeout: dryRunMsMax,
     });
   } finally {
-    rmSync(place, { recursive: true, force: true });
+    rmSync(directory, { recursive: true, force: true });
   }
 }

@@ -1,4 +1,4 @@
-import type { Site as Place } from '../assess/model.ts';
+import type { Site as FarSite } from '../assess/model.ts';
 import type { Fields } from '../consul/rules/settings-table.ts';
 import type { Site } from '../swap/server/site.ts';
 
@@ -8,7 +8,7 @@ import type { Site } from '../swap/server/site.ts';
 export interface Basis {
   readonly site: Site;
   /** Where hosts are that have none of Consul's servers near them. */
-  readonly farPlaces: readonly Place[];
+  readonly farSites: readonly FarSite[];
   readonly datacenter: string;
   /** The settings of the agent that was asked. */
   readonly fields: Fields;
@@ -99,7 +99,7 @@ export type Step =
       readonly servers: readonly Machine[];
       readonly hosts: readonly Machine[];
     }
-  | { readonly kind: 'add-regions'; readonly fleet: Fleet; readonly places: readonly Place[] }
+  | { readonly kind: 'add-regions'; readonly fleet: Fleet; readonly sites: readonly FarSite[] }
   | {
       readonly kind:
         | 'read-plan'
@@ -130,6 +130,6 @@ export function hostSteps(fleet: Fleet, { hosts }: Site, file?: string): readonl
 }
 
 /** The last step of a site whose hosts have no gateways near them. */
-export function addRegionSteps(fleet: Fleet, places: readonly Place[]): readonly Step[] {
-  return places.length === 0 ? [] : [{ kind: 'add-regions', fleet, places }];
+export function addRegionSteps(fleet: Fleet, sites: readonly FarSite[]): readonly Step[] {
+  return sites.length === 0 ? [] : [{ kind: 'add-regions', fleet, sites }];
 }

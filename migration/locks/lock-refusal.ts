@@ -1,6 +1,6 @@
 import type { Command, CommandOutcome } from '../../src/state/command.ts';
 
-/** A lock that a command takes. `opIndex` is its place in a transaction. */
+/** A lock that a command takes. `opIndex` is its position in a transaction. */
 export interface WantedLock {
   readonly key: string;
   readonly session: string;

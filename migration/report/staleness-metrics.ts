@@ -80,21 +80,21 @@ export function stalenessChangesOf(a: Report, b: Report, limits: DiffLimits): Om
     delaysMs.some(
       (ms) => riseOf(from, ms / 2, to, ms * slowdown + allowedMs) > (ms < 1000 ? riseMin : effectMin),
     );
-  const places = (b.gateways ?? []).flatMap(({ name, arrivals: to }) => {
+  const byGateway = (b.gateways ?? []).flatMap(({ name, arrivals: to }) => {
     const from = gatewayNamed(a.gateways, name)?.arrivals;
     return from && to ? { name, from, to, allowedMs: predictedMs(a, b, name) } : [];
   });
-  const late = places.filter(({ from, to, allowedMs }) => isLater(from, to, allowedMs));
+  const late = byGateway.filter(({ from, to, allowedMs }) => isLater(from, to, allowedMs));
   const slowest = slowestGateway(b)?.name;
   const shown =
-    late.find(({ name }) => name === slowest) ?? late[0] ?? places.find(({ name }) => name === slowest);
-  const allowedMs = late.length > 0 ? 0 : Math.max(0, ...places.map((each) => each.allowedMs));
+    late.find(({ name }) => name === slowest) ?? late[0] ?? byGateway.find(({ name }) => name === slowest);
+  const allowedMs = late.length > 0 ? 0 : Math.max(0, ...byGateway.map((each) => each.allowedMs));
   const isFollower = [a, b].some(({ run }) => run.phases?.some(({ phase }) => phase === 'local-reads'));
   const leastMs = Math.max(limits.quantileEffectMsMin, isFollower ? followerMs : 0);
   const isStaler = (from: Bounded, to: Bounded, beyondMs = 0): boolean =>
     riseOf(from, 0, to, beyondMs + leastMs, 1.5 * slowdown) > effectMin;
   const cause =
-    late.length > 0 && late.length < places.length
+    late.length > 0 && late.length < byGateway.length
       ? `${late.map(({ name }) => name).join(', ')}, or the link there, is slow (\`grapevine status\` shows who is behind)`
       : 'changes reach the gateways late';
   const p99 = (times: Bounded): string => rangeText(quantileRange(times, 0.99));
@@ -110,7 +110,7 @@ export function stalenessChangesOf(a: Report, b: Report, limits: DiffLimits): Om
     metrics.push({ name: 'spread', title, ...judge(shown.from, shown.to, p99, late.length > 0, isLater) });
   }
   const isLate = new Set(late);
-  const moved = places
+  const moved = byGateway
     .filter((each) => each.allowedMs > 0 && !isLate.has(each))
     .filter(({ from, to, allowedMs: ms }) => isStaler(x, y) || riseOf(from, ms / 4, to, ms / 4) > 0);
   return {

@@ -91,7 +91,7 @@ const ownItem = new RegExp(`^\\s*(?:\\{[^]{0,80}?"Key":\\s*)?"${gatewayKeys}`);
 /** Removes the gateways' keys from the first list in a JSON text that comes in chunks. All other bytes stay as they are. */
 class ListFilter {
   kept = 0;
-  #place: 'before' | 'inside' | 'after' = 'before';
+  #position: 'before' | 'inside' | 'after' = 'before';
   readonly #ends = new ItemEnds(true);
   readonly #item = new Chunks();
 
@@ -99,20 +99,20 @@ class ListFilter {
     const chunk = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     const out: Buffer[] = [];
     let from = 0;
-    if (this.#place === 'before') {
+    if (this.#position === 'before') {
       from = chunk.indexOf('[') + 1;
       if (from === 0) return chunk;
       out.push(chunk.subarray(0, from));
-      this.#place = 'inside';
+      this.#position = 'inside';
     }
-    while (this.#place === 'inside') {
+    while (this.#position === 'inside') {
       const end = this.#ends.next(chunk, from);
       if (end < 0) break;
       this.#endItem(chunk.subarray(from, end), out);
       if (isComma(chunk[end])) from = end + 1;
-      else [from, this.#place] = [end, 'after'];
+      else [from, this.#position] = [end, 'after'];
     }
-    (this.#place === 'inside' ? this.#item : out).push(chunk.subarray(from));
+    (this.#position === 'inside' ? this.#item : out).push(chunk.subarray(from));
     return Buffer.concat(out);
   }
 

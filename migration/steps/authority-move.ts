@@ -47,7 +47,7 @@ export interface MoveActions {
   /** Pauses writes at a gateway, or extends the pause that has this id. */
   pause(name: string, id: string, forMs: number): Promise<PauseReply>;
   resume(name: string, id: string): Promise<void>;
-  /** Resolves once a gateway has these logs up to these places. */
+  /** Resolves once a gateway has these logs up to these positions. */
   untilSeen(name: string, heads: readonly LogPosition[], waitMs: number): Promise<void>;
   /**
    * Has the copier store what differs from Consul below the prefix. Before the write pause it probes everything, and during the

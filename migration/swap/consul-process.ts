@@ -15,12 +15,12 @@ export interface ConsulProcess {
   readonly program: string;
 }
 
-type GossipPlace = Pick<AgentConfig, 'bindAddr' | 'advertiseAddr' | 'given'> & {
+type GossipAddress = Pick<AgentConfig, 'bindAddr' | 'advertiseAddr' | 'given'> & {
   readonly ports: Pick<AgentConfig['ports'], 'serfLan'>;
 };
 
 /** The process that listens on the agent's gossip port. */
-export function findConsulProcess(config: GossipPlace): Result<ConsulProcess, string> {
+export function findConsulProcess(config: GossipAddress): Result<ConsulProcess, string> {
   const sockets = gossipSockets(config);
   const agents = processIds().filter(
     (pid) => argumentsOf(pid).includes('agent') && sockets.some(({ uid }) => uid === statusOf(pid, 'Uid')),
@@ -53,7 +53,7 @@ function gossipSockets({
   advertiseAddr,
   ports,
   given,
-}: GossipPlace): readonly { readonly name: string; readonly uid: number }[] {
+}: GossipAddress): readonly { readonly name: string; readonly uid: number }[] {
   const family = (address: string) => (isIPv6(address) ? 'ipv6' : 'ipv4');
   const own = new BlockList();
   for (const address of ['0.0.0.0', '::', given.serf_lan === undefined ? bindAddr : advertiseAddr])

@@ -25,7 +25,7 @@ export interface FleetFacts {
   /** The names of each group's servers. */
   readonly servers: ReadonlyMap<string, readonly string[]>;
   /** The region where a host is now. Any other client is in the region of the gateway that it asks. */
-  readonly placeOf: (node: string) => string | undefined;
+  readonly regionOfNode: (node: string) => string | undefined;
   readonly locks: HeldFolders;
   readonly nowMs: number;
 }
@@ -36,10 +36,14 @@ const observedMsMin = 30_000;
 const listedMax = 200;
 
 export function summarizeUsage(told: readonly GatewayUsage[], fleet: FleetFacts): UsageSummary {
-  const { present, regions, servers, placeOf, locks, nowMs } = fleet;
+  const { present, regions, servers, regionOfNode, locks, nowMs } = fleet;
   const regionOf = (gateway: string | undefined): string => regions.get(gateway ?? '') ?? '';
   const rows = told.flatMap(({ gateway, rows: own }) =>
-    own.map((row) => ({ ...row, gateway, region: placeOf(hostName(row.host ?? '')) ?? regionOf(gateway) })),
+    own.map((row) => ({
+      ...row,
+      gateway,
+      region: regionOfNode(hostName(row.host ?? '')) ?? regionOf(gateway),
+    })),
   );
   const written = rows.filter(({ uses }) => uses.writes > 0);
   const folders = lockFolders(rows, locks);

@@ -110,24 +110,24 @@ export class Audit {
       outbox.sendNow(from, 'packet', { kind: 'audit-same', id: message.id });
       return;
     }
-    const places = new Map<OriginId, number>();
+    const positions = new Map<OriginId, number>();
     const origins: OriginSeen[] = [];
-    const place = (origin: OriginId): number => {
-      let at = places.get(origin);
+    const positionOf = (origin: OriginId): number => {
+      let at = positions.get(origin);
       if (at === undefined) {
         const existing = log.originLog(origin);
         const told = existing !== undefined && origins.length < 2 * auditOriginsMax;
         // An index past the end of the table: the peer learns nothing of this origin, so it concludes nothing.
         at = told ? origins.length : 2 * auditOriginsMax;
-        places.set(origin, at);
+        positions.set(origin, at);
         if (told) origins.push({ origin, nodeId: existing.nodeId, seen: existing.seen });
       }
       return at;
     };
-    for (const origin of message.origins) if (log.originLog(origin) !== undefined) place(origin);
+    for (const origin of message.origins) if (log.originLog(origin) !== undefined) positionOf(origin);
     const told: AuditRow[] = [];
     for (const row of rows) {
-      const at = place(row.origin);
+      const at = positionOf(row.origin);
       const { kind, key, seq, term, timeline, stamp } = row;
       const hash = unsigned(hashRow(row));
       told.push({ kind, key, at, seq, term, timeline, stamp, hash, live: isLive(row) });

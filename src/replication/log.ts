@@ -36,7 +36,7 @@ export interface Dot {
   readonly seq: number;
 }
 
-/** A place in the order of (kind, key) in which whole state is read. */
+/** A position in the order of (kind, key) in which whole state is read. */
 export interface Cursor {
   readonly kind: number;
   readonly key: string;
@@ -106,7 +106,7 @@ export interface ReplicatedLog {
    * set aside here: the receiver judges them itself.
    */
   read(origin: OriginId, range: SeqRange, entriesMax: number, bytesMax: number): readonly LogEntry[];
-  /** Registers from a place on: at least one, and up to `rowsMax` rows or `bytesMax` bytes. */
+  /** Registers from a position on: at least one, and up to `rowsMax` rows or `bytesMax` bytes. */
   page(from: Cursor, rowsMax: number, bytesMax: number): Page;
   /**
    * Joins a page of another replica's state, as dotted version vector sets are joined (Preguiça et al., 2012). Takes

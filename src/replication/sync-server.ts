@@ -22,7 +22,7 @@ import type {
   StateRow,
 } from './sync-messages.ts';
 
-/** How many peers are served at once (as in Corrosion), and how long a silent one keeps its place. */
+/** How many peers are served at once (as in Corrosion), and how long a silent one keeps its slot. */
 const servedMax = 3;
 const idleMs = 3000;
 const pageBytesMax = 48 * 1024;
@@ -202,7 +202,7 @@ export class SyncServer {
     return true;
   }
 
-  /** A peer has all that it asked for, and frees its place. */
+  /** A peer has all that it asked for, and frees its slot. */
   release(by: string): void {
     this.#served.delete(by);
   }
@@ -225,14 +225,14 @@ function packPage(
   page: Page,
   log: ReplicatedLog,
 ): { readonly reply: StatePageMessage; readonly bytes: number } {
-  const places = new Map<string, number>();
+  const positions = new Map<string, number>();
   const origins: OriginName[] = [];
   let bytes = 60;
   const pack = ({ origin, ...row }: DottedRecord): StateRow => {
-    let at = places.get(origin);
+    let at = positions.get(origin);
     if (at === undefined) {
       at = origins.length;
-      places.set(origin, at);
+      positions.set(origin, at);
       origins.push({ origin, nodeId: log.originLog(origin)?.nodeId ?? '' });
       bytes += 40;
     }

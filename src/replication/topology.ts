@@ -158,13 +158,13 @@ export class Topology {
 
   /** Whether this gateway is the root of its region's tree for an origin: the first to get its entries. */
   isRoot(key: string, writerId: string): boolean {
-    return this.#place(hashText(key), writerId, this.self.id) === 0;
+    return this.#positionOf(hashText(key), writerId, this.self.id) === 0;
   }
 
   /** The member of this region that forwards an origin's entries to this gateway; undefined for the root. */
   parent(key: string, writerId: string): string | undefined {
-    const place = this.#place(hashText(key), writerId, this.self.id);
-    return place === 0 ? undefined : this.#order(key, writerId)[Math.floor((place - 1) / arity)];
+    const position = this.#positionOf(hashText(key), writerId, this.self.id);
+    return position === 0 ? undefined : this.#order(key, writerId)[Math.floor((position - 1) / arity)];
   }
 
   /** The member of a region that syncs with another region after a partition, then its standbys. */
@@ -182,32 +182,32 @@ export class Topology {
 
   #computeChildren(key: string, writerId: string, memberId: string, lead: boolean): readonly string[] {
     const { ids } = this.#ownRegion;
-    const place = this.#place(hashText(key), writerId, memberId);
+    const position = this.#positionOf(hashText(key), writerId, memberId);
     // Most members are leaves of the tree, which shows without sorting.
-    if (!lead && place * arity + 1 >= ids.length) return none;
+    if (!lead && position * arity + 1 >= ids.length) return none;
     const order = this.#order(key, writerId);
-    const children = order.slice(place * arity + 1, (place + 1) * arity + 1);
-    if (!lead || place === 0) return children;
+    const children = order.slice(position * arity + 1, (position + 1) * arity + 1);
+    if (!lead || position === 0) return children;
     const first = order.slice(0, arity + 1).filter((id) => id !== memberId && !children.includes(id));
     return [...first, ...children];
   }
 
-  /** A member's place in the order of `#order`, from 0. */
-  #place(keyHash: number, writerId: string, memberId: string): number {
+  /** A member's position in the order of `#order`, from 0. */
+  #positionOf(keyHash: number, writerId: string, memberId: string): number {
     if (memberId === writerId) return 0;
     const { ids, hashes } = this.#ownRegion;
     const rank = rankOf(keyHash, hashText(memberId));
-    let place = 0;
+    let position = 0;
     for (let i = 0; i < ids.length; i++) {
       const id = ids[i] as string;
       if (id === memberId) continue;
-      if (id === writerId) place += 1;
+      if (id === writerId) position += 1;
       else {
         const other = rankOf(keyHash, hashes[i] as number);
-        if (other < rank || (other === rank && id < memberId)) place += 1;
+        if (other < rank || (other === rank && id < memberId)) position += 1;
       }
     }
-    return place;
+    return position;
   }
 
   /** The members of this region as the tree for a key has them: the root first. */

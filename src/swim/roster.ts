@@ -209,7 +209,7 @@ export class Roster {
     if (holder === undefined || holder.facts.id === id || !isLive(holder)) this.#idByName.set(key, id);
   }
 
-  /** Puts a new member at a random place in the rest of the round: it is probed after half a round on average. */
+  /** Puts a new member at a random position in the rest of the round: it is probed after half a round on average. */
   #insert(id: string, random: () => number): void {
     const order = this.#order;
     const at = this.#at + Math.floor(random() * (order.length - this.#at + 1));

@@ -5,11 +5,11 @@ import { expect, test } from '@jest/globals';
 import { sourceStack } from '../../daemon/gateway/source-stack.ts';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
 
-test('a defect in the built program is told by its place in the sources', async () => {
-  const place = await mkdtemp(join(tmpdir(), 'stack-'));
+test('a defect in the built program is told by its position in the sources', async () => {
+  const frame = await mkdtemp(join(tmpdir(), 'stack-'));
   try {
     await writeFile(
-      join(place, 'fault.ts'),
+      join(frame, 'fault.ts'),
       '\n\nexport function fault(): never {\n  throw new Error("x");\n}\n',
     );
     const flags = ['--platform=node', '--format=cjs', '--sourcemap=hidden', '--dir=out'];
@@ -17,11 +17,11 @@ test('a defect in the built program is told by its place in the sources', async 
       join(projectRoot(), 'node_modules/.bin/rolldown'),
       ['fault.ts', ...flags],
       {
-        cwd: place,
+        cwd: frame,
       },
     );
     expect(built.code).toBe(0);
-    const { fault } = (await import(join(place, 'out/fault.js'))) as { fault: () => never };
+    const { fault } = (await import(join(frame, 'out/fault.js'))) as { fault: () => never };
     let stack = '';
     try {
       fault();
@@ -31,6 +31,6 @@ test('a defect in the built program is told by its place in the sources', async 
     expect(stack).toMatch(/^Error: x\n\s+at fault \((.*\/)?fault\.ts:4:9\)\n/);
     expect(stack).toContain('source-stack.test.ts');
   } finally {
-    await rm(place, { recursive: true });
+    await rm(frame, { recursive: true });
   }
 });

@@ -13,13 +13,13 @@ import type { Replies } from '../all-gateways.ts';
 import { hostName } from '../client-host.ts';
 import type { ClientCounts } from './client-counts.ts';
 import { farFrom, type CutCost, type Cuts, type Listed } from './cut-text.ts';
-import { externalNodeNames, farNodes, heldLocks, placesOf, type PlacesFleet } from './places.ts';
+import { externalNodeNames, farNodes, heldLocks, regionsOfNodes, type RegionsFleet } from './node-regions.ts';
 import { usagePrefix, watches } from './usage.ts';
 
 // What would fail in each region if it were cut off from all others. A client needs three things in its own region: its host's
 // gateway, its session, and the zone of its keys.
 
-type Fleet = PlacesFleet & Pick<FleetPort, 'self' | 'zones' | 'groups'>;
+type Fleet = RegionsFleet & Pick<FleetPort, 'self' | 'zones' | 'groups'>;
 
 export const dependenciesForm = z.object({
   region: z.string(),
@@ -47,14 +47,14 @@ export function* ownDependencies(
   { displaced: hosts, hasHomeSeed }: LightAgentsPort['attachments'],
 ): Steps<Dependencies> {
   const { region } = fleet.self('lan').facts;
-  const [placeOf, ownerRegion] = [placesOf(view, fleet, farNodes(hosts)), ownerRegions(fleet)];
+  const [regionOfNode, ownerRegion] = [regionsOfNodes(view, fleet, farNodes(hosts)), ownerRegions(fleet)];
   const sums = new Map<string, Dependencies['prefixes'][number]>();
   const farWatches: { place: string; prefix: string }[] = [];
   for (const row of counts.usage().rows) {
     const { host = '', prefix, uses } = row;
     const requests = uses.writes + uses.consistent;
     if (requests === 0 && !watches(row)) continue;
-    const [place, needs] = [placeOf(hostName(host)) ?? region, ownerRegion(prefix)];
+    const [place, needs] = [regionOfNode(hostName(host)) ?? region, ownerRegion(prefix)];
     if (needs === undefined || needs === place) continue;
     const id = `${place} ${prefix}`;
     if (watches(row)) farWatches.push({ place, prefix });
@@ -83,13 +83,13 @@ export function* cutsOf(
   { rights }: Caller,
 ): Steps<Cuts> {
   const told = [...replies.values()];
-  const placeOf = placesOf(view, fleet, farNodes(told.flatMap(({ hosts }) => hosts)));
+  const regionOfNode = regionsOfNodes(view, fleet, farNodes(told.flatMap(({ hosts }) => hosts)));
   const nodeName = (node: string): string => (rights.allows('node', node, 'read') ? node : hidden);
   const keyName = (key: string): string => (key === '' || rights.allows('key', key, 'read') ? key : hidden);
 
   const hosts = told.flatMap(({ region, hosts: all }) =>
     all.map(({ node, why }) => ({
-      place: why === 'far' ? farFrom(region) : (placeOf(node) ?? region),
+      place: why === 'far' ? farFrom(region) : (regionOfNode(node) ?? region),
       item: { Node: nodeName(node), Attached: region, Why: why },
     })),
   );
@@ -105,7 +105,7 @@ export function* cutsOf(
   const locks = new Tally<CutCost['Locks']['First'][number]>();
   const standbys = new Tally<Required<CutCost>['Standbys']['First'][number]>();
   yield* forEach(heldLocks(view), ({ key, node = '' }) => {
-    const [holder, needs] = [placeOf(node), ownerRegion(key)];
+    const [holder, needs] = [regionOfNode(node), ownerRegion(key)];
     if (needs === undefined) return;
     const shownNode = (): string => (rights.allows('session', node, 'read') ? nodeName(node) : hidden);
     if (holder !== undefined && holder !== needs)
@@ -119,7 +119,7 @@ export function* cutsOf(
   const sessions = new Tally<CutCost['Sessions']['First'][number]>();
   const countSession = (row: Row): void => {
     const { node, paired } = sessionValue(row);
-    const [place, needs] = [placeOf(node), sessionRegion(row)];
+    const [place, needs] = [regionOfNode(node), sessionRegion(row)];
     if (paired === true || place === undefined || needs === undefined || place === needs) return;
     sessions.add(place, () => ({
       Node: rights.allows('session', node, 'read') ? nodeName(node) : hidden,

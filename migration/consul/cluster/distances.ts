@@ -42,12 +42,12 @@ export interface Network {
  * C pays C-A and then the shorter of A-B and A-C. A write to a gateway pays only the way to the key's owner.
  */
 export function distancesOf(network: Network): Distances {
-  const places = new Map(network.nodes.map(({ Node, Coord }) => [Node, Coord]));
+  const coordinates = new Map(network.nodes.map(({ Node, Coord }) => [Node, Coord]));
   const leader = network.servers.find(({ Address, ServicePort }) =>
     [Address, `[${Address}]`].some((host) => network.leader === `${host}:${ServicePort}`),
   )?.Node;
   const between = (a: string | undefined, b: string): number | null => {
-    const [from, to] = [places.get(a ?? ''), places.get(b)];
+    const [from, to] = [coordinates.get(a ?? ''), coordinates.get(b)];
     if (from === undefined || to === undefined) return null;
     return a === b ? 0 : roundTripMs(from, to);
   };
@@ -55,13 +55,13 @@ export function distancesOf(network: Network): Distances {
   const known = servers.flatMap(({ toLeaderMs }) => toLeaderMs ?? []).toSorted((a, b) => a - b);
   const quorumMs = known[Math.floor(servers.length / 2)] ?? known.at(-1) ?? 0;
   const datacenters = otherDatacenters(network);
-  if (leader === undefined || !places.has(leader))
+  if (leader === undefined || !coordinates.has(leader))
     return { leader: null, servers, quorumMs, sites: [], datacenters };
 
   const serverNames = new Set(servers.map(({ node }) => node));
   const members = new Map<string, string[]>();
-  for (const node of new Set([leader, ...serverNames, ...places.keys()])) {
-    if (!places.has(node)) continue;
+  for (const node of new Set([leader, ...serverNames, ...coordinates.keys()])) {
+    if (!coordinates.has(node)) continue;
     const around = [...members.keys()].find((each) => (between(each, node) ?? Infinity) <= siteMs);
     if (around === undefined) members.set(node, [node]);
     else members.get(around)?.push(node);

@@ -25,7 +25,7 @@ export interface ConnectionSharesOptions {
 const connectionsMax = 10_000;
 /** More requests at once would only wait inside Consul, which has no fair queue. */
 export const requestsMax = 256;
-/** Fewer places could not be divided among the priority requests and the rest. */
+/** Fewer slots could not be divided among the priority requests and the rest. */
 const requestsMin = 10;
 const consulsDefaultLimit = 200;
 const [readEveryMs, readAgainMs] = [60_000, 5000];
@@ -82,10 +82,10 @@ export class ConnectionShares {
     return Math.max(requests, Math.min(requestsMax, share));
   }
 
-  /** Whether the places are a share of Consul's limit, so that cancelled queries must count too. */
-  isStrict(places: number): boolean {
+  /** Whether the slots are a share of Consul's limit, so that cancelled queries must count too. */
+  isStrict(slots: number): boolean {
     const { connections, streams } = this.#options;
-    return places > connections ? streams() === 0 : this.#isShared;
+    return slots > connections ? streams() === 0 : this.#isShared;
   }
 
   get forReplication(): number {

@@ -25,12 +25,12 @@ export type PollOutcome =
 export interface SharedWaitsOptions {
   readonly gateway: GatewayPort;
   /** How many blocking queries may wait at Consul at once, if there are so many watches. It may change at any time. */
-  readonly placesMax: (watches: number) => number;
+  readonly slotsMax: (watches: number) => number;
   /**
-   * Whether Consul must never have more queries than so many places. It keeps a cancelled query until its wait is over. So none is
-   * cancelled then, and half of the places get only short waits, so that other watches can have them soon.
+   * Whether Consul must never have more queries than so many slots. It keeps a cancelled query until its wait is over. So none is
+   * cancelled then, and half of the slots get only short waits, so that other watches can have them soon.
    */
-  readonly isStrict: (places: number) => boolean;
+  readonly isStrict: (slots: number) => boolean;
   readonly poll: (request: UpstreamRequest, signal: AbortSignal) => Promise<PollOutcome>;
   /** Forwards a request for one client. */
   readonly alone: (
@@ -93,21 +93,21 @@ const crowd = 100;
 
 /**
  * Clients that ask Consul the same blocking query with the same token share one query there. With more watches than
- * places (connections or HTTP/2 streams), each watch gets a slot for a time slice, round-robin. No change is missed between two
+ * slots (connections or HTTP/2 streams), each watch gets a slot for a time slice, round-robin. No change is missed between two
  * slices: Consul compares indexes, and answers the next query at once.
  */
 export class SharedWaits {
   readonly #options: SharedWaitsOptions;
   readonly #watches = new Map<string, Watch>();
   readonly #queue = new WatchQueue<Watch>();
-  /** The watches that have a place. The oldest come first. */
+  /** The watches that have a slot. The oldest come first. */
   readonly #polling = new Set<Watch>();
   readonly #count: Readonly<Record<'polls' | 'slices' | 'shared' | 'alone', (by?: number) => void>>;
-  /** Queries that nobody waits for, and that keep their places. */
+  /** Queries that nobody waits for, and that keep their slots. */
   readonly #abandoned = new Set<Poll>();
   #isStrict = false;
   #watchers = 0;
-  #places = 0;
+  #slots = 0;
   #sliceTimer: NodeJS.Timeout | undefined;
   #closed = false;
 
@@ -133,12 +133,12 @@ export class SharedWaits {
     return this.#watches.size;
   }
 
-  /** Whether changes arrive late, because watches wait for a place. */
+  /** Whether changes arrive late, because watches wait for a slot. */
   get takesTurns(): boolean {
-    return this.#watches.size > this.#options.placesMax(this.wanted) || this.#isAbroadFull;
+    return this.#watches.size > this.#options.slotsMax(this.wanted) || this.#isAbroadFull;
   }
 
-  /** How many places the watches need. Those of other datacenters leave as many free as they take. */
+  /** How many slots the watches need. Those of other datacenters leave as many free as they take. */
   get wanted(): number {
     return this.#watches.size + this.#queue.abroad;
   }
@@ -226,7 +226,7 @@ export class SharedWaits {
 
   /** Places are free, but the waiting watches are for datacenters that have their share. */
   get #isAbroadFull(): boolean {
-    return this.#queue.size > 0 && this.#taken < this.#places;
+    return this.#queue.size > 0 && this.#taken < this.#slots;
   }
 
   #drop(watch: Watch): void {
@@ -251,14 +251,14 @@ export class SharedWaits {
     this.#queue.add(watch);
   }
 
-  /** Gives free places to the watches that wait for one. */
+  /** Gives free slots to the watches that wait for one. */
   #pump(): void {
     clearTimeout(this.#sliceTimer);
     if (this.#closed) return;
-    this.#places = this.#options.placesMax(this.wanted);
-    this.#isStrict = this.#options.isStrict(this.#places);
-    while (this.#taken < this.#places) {
-      const watch = this.#queue.take(this.#places);
+    this.#slots = this.#options.slotsMax(this.wanted);
+    this.#isStrict = this.#options.isStrict(this.#slots);
+    while (this.#taken < this.#slots) {
+      const watch = this.#queue.take(this.#slots);
       if (watch === undefined) break;
       this.#begin(watch);
     }
@@ -266,11 +266,11 @@ export class SharedWaits {
   }
 
   /**
-   * A cancelled query keeps its place at Consul until its wait is over. So after the places have become fewer, and among thousands of
+   * A cancelled query keeps its slot at Consul until its wait is over. So after the slots have become fewer, and among thousands of
    * queries, ending one gains nothing.
    */
   #canEndQueries(): boolean {
-    return !this.#isStrict && this.#polling.size <= this.#places && this.#sliceMs() <= waitMsMax;
+    return !this.#isStrict && this.#polling.size <= this.#slots && this.#sliceMs() <= waitMsMax;
   }
 
   /** Ends the oldest query whose time slice is over. If there is none, sets a timer for the end of the oldest slice. */
@@ -279,7 +279,7 @@ export class SharedWaits {
     const sliceMs = this.#sliceMs();
     for (const watch of this.#polling) {
       const { poll } = watch;
-      if (poll === undefined || poll.isTimeSliced || this.#queue.keepsPlace(watch, this.#places)) continue;
+      if (poll === undefined || poll.isTimeSliced || this.#queue.keepsSlot(watch, this.#slots)) continue;
       if (this.#isAbroadFull && watch.queueKey.requestClass !== 'abroad') continue;
       const leftMs = poll.startedMs + sliceMs - nowMs;
       if (leftMs > 0) {
@@ -294,9 +294,9 @@ export class SharedWaits {
   }
 
   #sliceMs(): number {
-    const places = this.#places;
-    const rounds = Math.max(1, this.#watches.size / places);
-    return Math.max((places * 1000) / slicesPerSecondMax, Math.min(sliceMsMax, roundMs / rounds));
+    const slots = this.#slots;
+    const rounds = Math.max(1, this.#watches.size / slots);
+    return Math.max((slots * 1000) / slicesPerSecondMax, Math.min(sliceMsMax, roundMs / rounds));
   }
 
   #begin(watch: Watch): void {
@@ -312,11 +312,11 @@ export class SharedWaits {
     const isAbroad = watch.queueKey.requestClass === 'abroad';
     const crowded =
       this.#queue.size > 0 &&
-      (isAbroad ? this.wanted : this.#watches.size) > this.#places &&
-      !this.#queue.keepsPlace(watch, this.#places);
+      (isAbroad ? this.wanted : this.#watches.size) > this.#slots &&
+      !this.#queue.keepsSlot(watch, this.#slots);
     const wantedMs = Math.min(watch.waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
     watch.waitMsMax = waitMsMax;
-    const isShort = crowded || (this.#isStrict && (isAbroad ? 4 : 2) * (this.#taken + 1) > this.#places);
+    const isShort = crowded || (this.#isStrict && (isAbroad ? 4 : 2) * (this.#taken + 1) > this.#slots);
     const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#sliceMs())) : wantedMs;
     const control = new AbortController();
     const poll: Poll = { index, startedMs, waitMs, isTimeSliced: crowded, control };

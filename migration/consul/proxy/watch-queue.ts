@@ -1,11 +1,11 @@
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import type { QueueKey } from './request-classes.ts';
 
-/** Monitors of locks go first while they have less than this share of the places. */
+/** Monitors of locks go first while they have less than this share of the slots. */
 const monitorShare = 1 / 2;
 
 /**
- * The watches that wait for a place at Consul. Monitors of locks go first, and otherwise the queue is fair among clients.
+ * The watches that wait for a slot at Consul. Monitors of locks go first, and otherwise the queue is fair among clients.
  *
  * A query for an unreachable datacenter keeps its slot beyond its time slice. So another datacenter gets a further slot only while
  * it has fewer than the slots that no other datacenter uses. Of 40 slots, one datacenter gets 20 at most, and a second one 10.
@@ -33,20 +33,20 @@ export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
     this.#queueOf(watch).delete(watch.queueKey.client, watch);
   }
 
-  /** Removes the watch that gets a free one of so many places. Undefined: none may have it. */
-  take(places: number): Watch | undefined {
+  /** Removes the watch that gets a free one of so many slots. Undefined: none may have it. */
+  take(slots: number): Watch | undefined {
     const mayGo = ({ queueKey }: Watch): boolean =>
       queueKey.requestClass !== 'abroad' ||
-      Math.max(1, this.#runningByDatacenter.get(queueKey.client) ?? 0) < places - this.#running.abroad;
-    const first = this.#running.monitor < monitorShare * places ? this.#monitors.take() : undefined;
+      Math.max(1, this.#runningByDatacenter.get(queueKey.client) ?? 0) < slots - this.#running.abroad;
+    const first = this.#running.monitor < monitorShare * slots ? this.#monitors.take() : undefined;
     return first ?? this.#others.take(mayGo) ?? this.#monitors.take();
   }
 
-  /** Whether the watch keeps its place while others get only time slices. */
-  keepsPlace({ queueKey }: Watch, places: number): boolean {
+  /** Whether the watch keeps its slot while others get only time slices. */
+  keepsSlot({ queueKey }: Watch, slots: number): boolean {
     return (
       queueKey.requestClass === 'monitor' &&
-      this.#running.monitor + this.#monitors.size <= monitorShare * places
+      this.#running.monitor + this.#monitors.size <= monitorShare * slots
     );
   }
 

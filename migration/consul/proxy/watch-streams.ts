@@ -40,7 +40,7 @@ interface Connection {
   cancelled: number;
 }
 
-/** Consul allows 250 streams on a connection, and frees the place of one a moment after its response. */
+/** Consul allows 250 streams on a connection, and frees the slot of one a moment after its response. */
 const [streamsMax, spareStreams] = [250, 4];
 /** What Go's server, and so Consul, announces beside that number. HAProxy, nginx and Envoy announce other values. */
 const goFrameBytes = 1 << 20;

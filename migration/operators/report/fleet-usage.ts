@@ -4,7 +4,7 @@ import { rehearsalPrefix } from '../../../src/state/migration/phases.ts';
 import { externalNodes, readZones } from '../../../src/state/zones/zones.ts';
 import { firstSegment } from '../../report/rules/redactor.ts';
 import { summarizeUsage, type GatewayUsage } from '../../zones/summarize.ts';
-import { farNodes, heldLocks, placesOf } from '../../../compat/incident/clients/places.ts';
+import { farNodes, heldLocks, regionsOfNodes } from '../../../compat/incident/clients/node-regions.ts';
 import type { DisplacedHost } from '../../../compat/light/displaced-host.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -57,10 +57,10 @@ export function openFleetUsage(
       ...groups.map(({ name, region }) => [name, region] as const),
     ]);
     const hosts = [...replies.values()].flatMap(({ displaced }) => displaced);
-    const placeOf = placesOf(gateway.view, must(routeContext()).agent.fleet, farNodes(hosts));
+    const regionOfNode = regionsOfNodes(gateway.view, must(routeContext()).agent.fleet, farNodes(hosts));
     function* placed(): Iterable<PlacedLock> {
       for (const lock of heldLocks(gateway.view))
-        if (!lock.key.startsWith(rehearsalPrefix)) yield { ...lock, region: placeOf(lock.node ?? '') };
+        if (!lock.key.startsWith(rehearsalPrefix)) yield { ...lock, region: regionOfNode(lock.node ?? '') };
     }
     const locks = await scheduler.run('summing up held locks', heldFolders(placed()));
     const summary = summarizeUsage(
@@ -69,7 +69,7 @@ export function openFleetUsage(
         present: zones,
         regions,
         servers: new Map(groups.map(({ name, seats }) => [name, seats.map((seat) => seat.name)])),
-        placeOf,
+        regionOfNode,
         locks,
         nowMs: gateway.clock.fleetMs(),
       },

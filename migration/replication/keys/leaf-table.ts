@@ -49,12 +49,12 @@ export class LeafTable {
   /** The leaves whose prefix begins with this one. */
   below(prefix: string): readonly LeafPart[] {
     const end = this.#countWhile((other) => compareUtf8(other, prefix) < 0 || other.startsWith(prefix));
-    return this.#leaves.slice(this.#placeOf(prefix), end);
+    return this.#leaves.slice(this.#positionOf(prefix), end);
   }
 
   /** The widest leaf around a key in a gap that overlaps no other leaf. */
   gapAround(key: string): Leaf {
-    const at = this.#placeOf(key);
+    const at = this.#positionOf(key);
     const neighbours = this.#leaves.slice(Math.max(0, at - 1), at + 1);
     if (neighbours.length === 0) return { prefix: this.#prefix, tree: true };
     const shared = Math.max(...neighbours.map(({ prefix }) => commonPrefix([prefix, key]).length));
@@ -62,13 +62,13 @@ export class LeafTable {
   }
 
   add(leaf: LeafPart): void {
-    this.#leaves.splice(this.#placeOf(leaf.prefix), 0, leaf);
+    this.#leaves.splice(this.#positionOf(leaf.prefix), 0, leaf);
     leaf.onContent = (before) => this.#recount(leaf, before, leaf.content);
     leaf.onContent(noContent);
   }
 
   remove(leaf: LeafPart): void {
-    const at = this.#placeOf(leaf.prefix);
+    const at = this.#positionOf(leaf.prefix);
     if (this.#leaves[at] !== leaf) return;
     this.#leaves.splice(at, 1);
     leaf.onContent = undefined;
@@ -87,7 +87,7 @@ export class LeafTable {
     else this.#locked.delete(leaf);
   }
 
-  #placeOf(prefix: string): number {
+  #positionOf(prefix: string): number {
     return this.#countWhile((other) => compareUtf8(other, prefix) < 0);
   }
 

@@ -198,15 +198,15 @@ function withoutRepeats(marks: NonNullable<Report['marks']>, gapMs: number): Non
   });
 }
 
-/** Groups marks that are too close to have a label each. `places` ascend. */
+/** Groups marks that are too close to have a label each. `positions` ascend. */
 function bunched(
-  places: readonly number[],
+  positions: readonly number[],
 ): readonly { readonly left: number; readonly first: number; readonly last: number }[] {
   const all: { left: number; first: number; last: number }[] = [];
-  places.forEach((place, index) => {
+  positions.forEach((position, index) => {
     const before = all.at(-1);
-    if (before !== undefined && place - before.left < markWidth) before.last = index;
-    else all.push({ left: place, first: index, last: index });
+    if (before !== undefined && position - before.left < markWidth) before.last = index;
+    else all.push({ left: position, first: index, last: index });
   });
   return all;
 }

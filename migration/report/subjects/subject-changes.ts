@@ -163,7 +163,7 @@ function hasRisen(from: Share, to: Share, each: Case): boolean {
 /** The same rule for the latest run of the outcome, against all requests before it. */
 function hasBegun(before: Share, each: Case): boolean {
   const { seen, now, pair, kind, outcome, windows } = each;
-  if (seen?.run === undefined || seen.last < windows.b.since || isPlace(each)) return false;
+  if (seen?.run === undefined || seen.last < windows.b.since || isAboutGateway(each)) return false;
   if (isTiming(outcome) && !seen.isOngoing) return false;
   const hits = Math.min(seen.run.hits, now.hits);
   const of = Math.min(Math.max(hits, seen.run.of), now.of - (now.hits - hits));
@@ -178,7 +178,7 @@ function hasBegun(before: Share, each: Case): boolean {
  */
 function arrivesWith(each: Case): boolean {
   const { now, kind, outcome, windows } = each;
-  if (now.hits < hitsMin || rateOf(now) <= riseMinOf(each) || isPlace(each)) return false;
+  if (now.hits < hitsMin || rateOf(now) <= riseMinOf(each) || isAboutGateway(each)) return false;
   const usual = clientsOf(each).map(({ before }) => before.get(kind));
   if (classOf(outcome) === 'failed') usual.push(windows.fleet.get(kind));
   return usual.every(
@@ -197,7 +197,7 @@ function isConsulsAnswer(each: Case): boolean {
   const isUnchanged = isNewHost && token?.subject.seen?.[`${kind}:${each.outcome}`]?.hasSameRights === true;
   if (!isAsAtConsul(each, token?.subject) || (token?.before.has(kind) === true && !isUnchanged)) return false;
   const usual = servedOf(pair.before.get(kind)) * Math.min(1, windows.lengthRatio);
-  return isPlace(each) || servedOf(pair.now.get(kind)) >= usual / 2;
+  return isAboutGateway(each) || servedOf(pair.now.get(kind)) >= usual / 2;
 }
 
 function servedOf(tally: Tally | undefined): number {
@@ -211,7 +211,7 @@ function servedOf(tally: Tally | undefined): number {
 function isOrdinary(each: Case): boolean {
   const { subject, kind, outcome, before, seen } = each;
   const isNew = before === undefined || clientsOf(each).some((client) => !client.before.has(kind));
-  if (outcome === 'filtered') return isPlace(each) || (isNew && seen?.about !== 'service');
+  if (outcome === 'filtered') return isAboutGateway(each) || (isNew && seen?.about !== 'service');
   // A service without a healthy instance. Its clients are judged by themselves.
   if (subject.type === 'service' && classOf(outcome) === 'empty') return before === undefined;
   if (outcome !== 'absent') return outcome === 'never';
@@ -237,12 +237,12 @@ function clientsOf({ seen, subject, windows }: Case): readonly Pair[] {
   return (seen?.by ?? []).flatMap((id) => (id === subject.id ? [] : (windows.pairs.get(id) ?? [])));
 }
 
-function isPlace({ subject }: Case): boolean {
+function isAboutGateway({ subject }: Case): boolean {
   return subject.type === 'gateway';
 }
 
 function riseMinOf(each: Case): number {
-  return isTiming(each.outcome) || isPlace(each) ? wideRiseMin : 0;
+  return isTiming(each.outcome) || isAboutGateway(each) ? wideRiseMin : 0;
 }
 
 function shareOf({ of, outcomes }: Tally, outcome: string, also = ''): Share {

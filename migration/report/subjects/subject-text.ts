@@ -94,7 +94,7 @@ function hitsOf(rows: readonly Finding[]): number {
 }
 
 /** Clients say more about a harm than the gateways at which it happened. */
-function isPlace([first]: readonly Finding[]): boolean {
+function isAboutGateway([first]: readonly Finding[]): boolean {
   return first?.subject.type === 'gateway';
 }
 
@@ -111,7 +111,7 @@ function byType(rows: readonly Finding[]): readonly (readonly Finding[])[] {
   const requests = (same: readonly Finding[]): number => same.reduce((sum, { now }) => sum + now.of, 0);
   return groupBy(rows, ({ subject }) => subject.type).toSorted(
     (a, b) =>
-      Number(isPlace(a)) - Number(isPlace(b)) ||
+      Number(isAboutGateway(a)) - Number(isAboutGateway(b)) ||
       hitsOf(b) - hitsOf(a) ||
       requests(a) - requests(b) ||
       a.length - b.length,

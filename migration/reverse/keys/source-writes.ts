@@ -55,14 +55,14 @@ const opsPerTxn = 62;
 export const txnValueBytesMax = 300 * 1024;
 
 /** Deletions come last, so that Consul never lacks both the old and the new key of an item that a client has moved. */
-const placeOf = ({ born, content }: Write): number => (content === null ? Number.MAX_VALUE : (born ?? 0));
+const rankOf = ({ born, content }: Write): number => (content === null ? Number.MAX_VALUE : (born ?? 0));
 
 /** Splits writes into transactions. Keys with different `born` get different ones, in the order of `born`. */
 export function transactionsOf(writes: readonly Write[]): readonly (readonly Write[])[] {
   const all: Write[][] = [];
   let [ops, bytes] = [Infinity, 0];
   let born: number | undefined;
-  for (const write of writes.toSorted((a, b) => placeOf(a) - placeOf(b))) {
+  for (const write of writes.toSorted((a, b) => rankOf(a) - rankOf(b))) {
     const count = 1 + (isReplacement(write) ? 1 + (write.ops?.length ?? 1) : (write.ops?.length ?? 0));
     const size = (write.content?.value.length ?? 0) + (count - 1) * write.key.length;
     const isLater = born !== undefined && write.content !== null && write.born !== born;

@@ -10,11 +10,12 @@ import type { SwapState } from '../../ports/swapped-server.ts';
 // Mechanism: during a move, the gateway derives all from where Consul listens. It acts before Consul listens only if it has just
 // seen Consul end, so that clients wait and are not refused.
 
-export type Place = 'front' | 'behind';
+/** Where Consul listens: `front` on the ports that clients use, or `behind` the gateway on other ports. */
+export type ConsulPorts = 'front' | 'behind';
 
 export interface ClientPortsOptions {
   readonly record: { read(): SwapState | undefined; write(state: SwapState): void; readonly ageMs: number };
-  readonly isListening: (place: Place) => Promise<boolean>;
+  readonly isListening: (consulPorts: ConsulPorts) => Promise<boolean>;
   readonly open: () => Promise<void>;
   readonly close: () => Promise<void>;
   /** Consul has started again, and so has read its files. */
@@ -33,7 +34,7 @@ const movingMs = 25;
 export class ClientPorts {
   readonly #options: ClientPortsOptions;
   /** Where the gateway sends its requests. It is never `front` while the ports are open, or they would reach the gateway itself. */
-  consulIs: Place;
+  consulIs: ConsulPorts;
   #isOpen = false;
   #seenMs = -Infinity;
   #problem = '';
@@ -53,34 +54,34 @@ export class ClientPorts {
       return idleMs;
     }
     const goal = state === 'to-gateway' ? 'behind' : 'front';
-    const place = await this.#find();
+    const consulPorts = await this.#find();
     const isRecent = record.ageMs < moveMsMax;
-    if (place !== undefined) this.#seenMs = monoMs();
+    if (consulPorts !== undefined) this.#seenMs = monoMs();
     const isRestarting = isRecent && monoMs() - this.#seenMs < restartMsMax;
-    const isDone = await this.#expect(place ?? (isRestarting ? goal : 'front'));
-    if (isDone && place === goal && record.read() === state) {
+    const isDone = await this.#expect(consulPorts ?? (isRestarting ? goal : 'front'));
+    if (isDone && consulPorts === goal && record.read() === state) {
       record.write(goal === 'behind' ? 'swapped' : 'joined');
       this.#options.onMoved();
     }
     return isRecent ? movingMs : 4 * idleMs;
   }
 
-  async #find(): Promise<Place | undefined> {
+  async #find(): Promise<ConsulPorts | undefined> {
     const { isListening } = this.#options;
     if (!this.#isOpen && (await isListening('front'))) return 'front';
     return (await isListening('behind')) ? 'behind' : undefined;
   }
 
   /** Returns whether the ports are as a Consul at that place needs them. */
-  async #expect(place: Place): Promise<boolean> {
+  async #expect(consulPorts: ConsulPorts): Promise<boolean> {
     const { open, close, log } = this.#options;
-    if (place === 'front' && this.#isOpen) {
+    if (consulPorts === 'front' && this.#isOpen) {
       await close();
       this.#isOpen = false;
       log.info({}, 'the client ports are free for Consul');
     }
-    this.consulIs = place;
-    if (place === 'front' || this.#isOpen) return true;
+    this.consulIs = consulPorts;
+    if (consulPorts === 'front' || this.#isOpen) return true;
     try {
       await open();
       [this.#isOpen, this.#problem] = [true, ''];

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { ok, type Result } from '../../../src/kernel/result.ts';
 import { StartupError } from '../../../src/kernel/startup-error.ts';
 import { blocks, type Finding } from '../findings.ts';
-import type { Place } from './client-ports.ts';
+import type { ConsulPorts } from './client-ports.ts';
 import { outputOf, outputWithin } from '../processes.ts';
 
 // The systemd units of a swapped machine. bin/consul-unit.sh changes them.
@@ -79,8 +79,8 @@ export async function inspectUnits(): Promise<{
 }
 
 /** Restarts a server's Consul at that place, with the flag `-hcl`. In front, `hcl` may be empty, and applies to this start only. */
-export async function restartConsul(place: Place, hcl: string): Promise<void> {
-  const ran = await inUnit(place === 'front' ? 'return_ports' : 'take_ports', hcl);
+export async function restartConsul(consulPorts: ConsulPorts, hcl: string): Promise<void> {
+  const ran = await inUnit(consulPorts === 'front' ? 'return_ports' : 'take_ports', hcl);
   if (!ran.ok)
     throw new StartupError(
       `Consul was not restarted: ${ran.error}. "journalctl -u grapevine-swap" says why. You can repeat this command`,

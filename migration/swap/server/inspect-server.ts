@@ -40,7 +40,7 @@ import type { AgentConfig } from '../../../compat/config/agent-config.ts';
 // What speaks against the two rounds of a server's swap. Nothing here changes anything.
 
 /** With the gateway's token and certificates, so that a success proves them. */
-export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway', given?: string): Api {
+export function apiOf(files: ServerFiles, consulPorts: 'front' | 'behind' | 'gateway', given?: string): Api {
   const {
     token: own,
     tokenFile,
@@ -51,7 +51,7 @@ export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway',
     tlsSkipVerify,
   } = files.gateway.migration;
   const token = given ?? (tokenFile === undefined ? own : textOf(tokenFile).trim());
-  if (place === 'gateway') return agentApi({ httpAddr: `unix://${socketOf(files)}`, token });
+  if (consulPorts === 'gateway') return agentApi({ httpAddr: `unix://${socketOf(files)}`, token });
   const tls = {
     [caFile === files.consul.httpsTls.caPath ? 'CONSUL_CAPATH' : 'CONSUL_CACERT']: caFile,
     CONSUL_CLIENT_CERT: certFile,
@@ -59,7 +59,7 @@ export function apiOf(files: ServerFiles, place: 'front' | 'behind' | 'gateway',
     CONSUL_TLS_SERVER_NAME: tlsServerName,
     CONSUL_HTTP_SSL_VERIFY: String(!tlsSkipVerify),
   };
-  return agentApi({ httpAddr: urlOf(files[place]), token }, tls);
+  return agentApi({ httpAddr: urlOf(files[consulPorts]), token }, tls);
 }
 
 /** For both rounds, while Consul has the ports. `settings`: the `DebugConfig` that Consul's files give. */

@@ -55,7 +55,7 @@ export function newCounts(): MergeCounts {
 }
 
 /** The table for a record that is set aside, the reason and, for a conflict, its zone and that zone's term. */
-interface Place {
+interface Destination {
   readonly table: SetAsideTable;
   readonly why: QuarantineReason | ConflictReason;
   readonly zone: string;
@@ -89,19 +89,19 @@ export class SetAsideRecords {
 
   /** Sets aside a record that its writer logged after the zone had been taken from it. */
   conflict(origin: Origin, seq: number, record: ReplicatedRecord, zone: Zone, nowUs: number): void {
-    const place: Place = {
+    const destination: Destination = {
       table: 'conflicts',
       why: this.#isLostLock(record, zone) ? 'lost-lock' : 'over',
       zone: zone.value.prefix,
       zoneTerm: zone.value.term,
     };
-    if (!this.#keep(place, origin, seq, record, nowUs)) return;
+    if (!this.#keep(destination, origin, seq, record, nowUs)) return;
     this.#counts.conflicts += 1;
     this.#onConflict({
       kind: record.kind as Kind,
       key: record.key,
       term: record.term,
-      why: place.why,
+      why: destination.why,
       ix: record.ix,
     });
   }
@@ -134,8 +134,8 @@ export class SetAsideRecords {
     if (origin === undefined || stored.term === 0 || stored.term >= record.term) return;
     const verdicts = [this.#judge(record, by, seq), this.#judge(stored, origin, stored.seq)];
     if (verdicts.every(({ kind }) => kind !== 'unknown')) return;
-    const place: Place = { table: 'conflicts', why: 'undecided', zone: '', zoneTerm: 0 };
-    this.#keep(place, origin, stored.seq, recordOf(stored), nowUs);
+    const destination: Destination = { table: 'conflicts', why: 'undecided', zone: '', zoneTerm: 0 };
+    this.#keep(destination, origin, stored.seq, recordOf(stored), nowUs);
   }
 
   /** Whether the stored register has a higher term than a record, but is a conflict itself by now. */
@@ -149,9 +149,9 @@ export class SetAsideRecords {
     const verdict = this.#judge(record, origin, seq);
     if (verdict.kind === 'over') this.conflict(origin, seq, record, verdict.zone, nowUs);
     // The other replica may know grants that are missing here. The record is judged again when they come.
-    const place: Place = { table: 'conflicts', why: 'undecided', zone: '', zoneTerm: 0 };
+    const destination: Destination = { table: 'conflicts', why: 'undecided', zone: '', zoneTerm: 0 };
     if (verdict.kind === 'unknown' || verdict.kind === 'legitimate')
-      this.#keep(place, origin, seq, record, nowUs);
+      this.#keep(destination, origin, seq, record, nowUs);
   }
 
   /** After zones have changed, judges all conflicts again. Removes and returns those that have become valid. */
@@ -230,9 +230,15 @@ export class SetAsideRecords {
   }
 
   /** Stores a record in its table; returns false where it is there already. */
-  #keep(place: Place, origin: Origin, seq: number, record: ReplicatedRecord, atUs: number): boolean {
+  #keep(
+    destination: Destination,
+    origin: Origin,
+    seq: number,
+    record: ReplicatedRecord,
+    atUs: number,
+  ): boolean {
     const { store } = this.#core;
-    const { table, ...why } = place;
+    const { table, ...why } = destination;
     const isKept = store
       .setAsideByDots(table, origin.id, seq, seq)
       .some(({ kind, key }) => kind === record.kind && key === record.key);
@@ -255,7 +261,7 @@ export class SetAsideRecords {
       born: whole(record.born),
     });
     this.#core.hasSetAside = true;
-    this.hasUndecided ||= place.why === 'undecided';
+    this.hasUndecided ||= destination.why === 'undecided';
     return true;
   }
 }

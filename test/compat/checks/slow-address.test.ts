@@ -49,10 +49,18 @@ until curl -s http://127.0.0.1:8500/v1/agent/checks | grep -o '"Output":"[^"][^"
 
 describeNeeding(['namespaces', 'ip', 'python3', 'curl'], 'a check of a name', () => {
   test('a host is up whose first address takes a second, and whose last cannot be reached', async () => {
-    const place = ['--map-root-user', '--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+    const hostPort = [
+      '--map-root-user',
+      '--net',
+      '--mount',
+      '--pid',
+      '--fork',
+      '--kill-child',
+      '--mount-proc',
+    ];
     const agent = [...gatewayCommand(), 'agent', '-dev'];
     const { stdout } = await runCommand('unshare', [
-      ...place,
+      ...hostPort,
       'sh',
       '-c',
       network,

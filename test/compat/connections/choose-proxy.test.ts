@@ -32,8 +32,8 @@ test.each([
 });
 
 test('each scheme has its own variable, and upper case wins', () => {
-  const place = { host: 'a.test', port: 80 };
+  const hostPort = { host: 'a.test', port: 80 };
   const env = { HTTP_PROXY: 'upper', http_proxy: 'lower', ALL_PROXY: 'all' };
-  expect(chooseProxy('command', 'http', place, env)?.host).toBe('upper');
-  expect(chooseProxy('command', 'https', place, env)).toBeUndefined();
+  expect(chooseProxy('command', 'http', hostPort, env)?.host).toBe('upper');
+  expect(chooseProxy('command', 'https', hostPort, env)).toBeUndefined();
 });

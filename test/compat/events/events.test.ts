@@ -9,7 +9,7 @@ import {
   eventIndex,
   eventProblem,
   eventReaches,
-  type EventPlace,
+  type EventReceiver,
   type UserEvent,
 } from '../../../compat/events/user-event.ts';
 
@@ -27,7 +27,7 @@ function event(over: Partial<UserEvent> = {}): UserEvent {
   };
 }
 
-const place: EventPlace = {
+const place: EventReceiver = {
   nodeName: 'gateway-1',
   services: [
     { service: 'web', tags: ['blue', 'v2'] },

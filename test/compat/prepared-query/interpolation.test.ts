@@ -36,7 +36,7 @@ describe('the language of templates', () => {
     ['x\n ${nope}', '2:4: unknown variable accessed: nope'],
     ['${1 / 0}', 'divide by zero'],
     ['${name.full + 1}', 'strconv.ParseInt: parsing "geo-redis": invalid syntax'],
-  ])('%j is refused, and the reason names the place', (text, reason) => {
+  ])('%j is refused, and the reason names the position', (text, reason) => {
     expect(valueOf(text)).toBe(reason);
   });
 

@@ -22,6 +22,6 @@ test('a stream from before a large commit has to read the tree, and one from aft
   const before = recent.end;
   recent.note(touched, 2);
   recent.note(new Set([topic.key('a/2')]), 3);
-  expect([recent.from(before, 'a/'), recent.placeAfter(1)]).toEqual([undefined, undefined]);
-  expect(recent.from(recent.placeAfter(2) ?? -1, 'a/')).toEqual(['a/2']);
+  expect([recent.from(before, 'a/'), recent.positionAfter(1)]).toEqual([undefined, undefined]);
+  expect(recent.from(recent.positionAfter(2) ?? -1, 'a/')).toEqual(['a/2']);
 });

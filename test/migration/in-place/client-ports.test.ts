@@ -1,10 +1,10 @@
 import { expect, test } from '@jest/globals';
 import type { SwapState } from '../../../migration/ports/swapped-server.ts';
-import { ClientPorts, type Place } from '../../../migration/swap/server/client-ports.ts';
+import { ClientPorts, type ConsulPorts } from '../../../migration/swap/server/client-ports.ts';
 
 /** A gateway that has just started. `see` lets it look once, and returns whether it has the ports. */
 function gatewayIn(state: SwapState) {
-  const machine = { state, nowMs: 0, isOpen: false, consul: undefined as Place | undefined };
+  const machine = { state, nowMs: 0, isOpen: false, consul: undefined as ConsulPorts | undefined };
   const record = {
     read: () => machine.state,
     write: (next: SwapState) => void (machine.state = next),
@@ -12,8 +12,8 @@ function gatewayIn(state: SwapState) {
   };
   const ports = new ClientPorts({
     record,
-    isListening: (place) =>
-      Promise.resolve(machine.consul === place || (place === 'front' && machine.isOpen)),
+    isListening: (consulPorts) =>
+      Promise.resolve(machine.consul === consulPorts || (consulPorts === 'front' && machine.isOpen)),
     open: () => {
       machine.isOpen = machine.consul !== 'front';
       return machine.isOpen ? Promise.resolve() : Promise.reject(new Error('EADDRINUSE'));
@@ -23,7 +23,7 @@ function gatewayIn(state: SwapState) {
     monoMs: () => machine.nowMs,
     log: { info: () => undefined, warn: () => undefined },
   });
-  const see = async (consul: Place | undefined): Promise<boolean> => {
+  const see = async (consul: ConsulPorts | undefined): Promise<boolean> => {
     machine.consul = consul;
     await ports.look();
     expect(machine.isOpen && ports.consulIs === 'front').toBe(false);
@@ -39,9 +39,13 @@ test.each([
   ['to-consul', 'behind', 'to-consul'],
 ] as const)(
   'after a boot in %s the ports stay free until Consul listens, and then follow it to %s',
-  async (state, place, end) => {
+  async (state, consulPorts, end) => {
     const { machine, see } = gatewayIn(state);
-    expect([await see(undefined), await see(place), machine.state]).toEqual([false, place === 'behind', end]);
+    expect([await see(undefined), await see(consulPorts), machine.state]).toEqual([
+      false,
+      consulPorts === 'behind',
+      end,
+    ]);
   },
 );
 

@@ -38,7 +38,7 @@ const basis: Basis = {
     hosts: Array.from({ length: 120 }, (_, n) => member(names[n] ?? `host-${n}`, `10.0.1.${n}`)),
     findings: [],
   },
-  farPlaces: [],
+  farSites: [],
   datacenter: 'dc1',
   fields: (...fields) => fields.map((field) => settings[field]).find((value) => value !== undefined),
   directory: 'files',

@@ -76,7 +76,7 @@ class Workload {
       present,
       regions,
       servers: new Map(),
-      placeOf: (node) => this.places.get(node),
+      regionOfNode: (node) => this.places.get(node),
       locks: atOnce(heldFolders(this.locks)),
       nowMs,
     });

@@ -5,7 +5,7 @@ import {
 } from '../../../../migration/consul/proxy/connection-shares.ts';
 import { LiveGateway } from '../../../support/live-gateway.ts';
 
-/** The places of one of three gateways for watches, requests and replication. */
+/** The slots of one of three gateways for watches, requests and replication. */
 async function sharesOf(limit: number, more: Partial<ConnectionSharesOptions>): Promise<readonly number[]> {
   const { clock, log } = new LiveGateway();
   const gateways = () =>

@@ -78,7 +78,7 @@ test.each([
   ['GET query/db/execute', 'GET health/service/web'],
   ['GET agent/service/web?hash=1', 'GET catalog/services'],
   ['GET agent/monitor', 'GET snapshot'],
-])('one client that is stuck with %s leaves a place for %s', async (flood, other) => {
+])('one client that is stuck with %s leaves a slot for %s', async (flood, other) => {
   await fill(flood, 1);
   const reply = send(other, 'quiet');
   expect(proxy.status.underWay).toBe(stuck.length + 1);
@@ -93,7 +93,7 @@ test("a client's write waits for one of another client's hundred", async () => {
 });
 
 test.each(['kv/lock?consistent', 'kv/semaphore/?recurse&consistent', 'session/info/id?'])(
-  'the monitor %s gets the next place among watches that get time slices, and keeps it',
+  'the monitor %s gets the next slot among watches that get time slices, and keeps it',
   async (path) => {
     await fill('GET kv/a?index=1');
     const before = consul.seen.length;
@@ -157,7 +157,7 @@ test('delays are measured by class, and without refusals, lists and reads that a
   expect(add.mock.calls.map(([, requestClass]) => requestClass)).toEqual(['stale', 'read', 'write']);
 });
 
-test('requests for a silent datacenter keep their places after their clients have left, as they do at Consul', async () => {
+test('requests for a silent datacenter keep their slots after their clients have left, as they do at Consul', async () => {
   const impatient = new AbortController();
   setMaxListeners(0, impatient.signal);
   await fill('GET kv/a?dc=far', 1, impatient.signal);

@@ -9,13 +9,13 @@ import type { FleetPort } from '../../fleet/fleet-port.ts';
 import type { DisplacedHost } from '../../light/displaced-host.ts';
 import { farFrom } from './cut-text.ts';
 
-export type PlacesFleet = Pick<FleetPort, 'members' | 'writer'>;
+export type RegionsFleet = Pick<FleetPort, 'members' | 'writer'>;
 
 /** The region that a node is in now. Undefined: it is neither a host with a light agent nor a gateway. */
-export type PlaceOf = (node: string) => string | undefined;
+export type RegionOfNode = (node: string) => string | undefined;
 
 /** `far`: a result of `farNodes`. */
-export function placesOf(view: ReadView, fleet: PlacesFleet, far: ReadonlySet<string>): PlaceOf {
+export function regionsOfNodes(view: ReadView, fleet: RegionsFleet, far: ReadonlySet<string>): RegionOfNode {
   const gateways = new Map(fleet.members('lan').map(({ facts }) => [facts.name.toLowerCase(), facts.region]));
   const known = new Map<string, string | undefined>();
   const find = (node: string): string | undefined => {

@@ -1,5 +1,5 @@
 /** Line and column of an offset in a text, such as `3:7`. */
-export function placeIn(text: string, at: number): string {
+export function lineAndColumn(text: string, at: number): string {
   let line = 1;
   let lineStart = 0;
   for (let i = 0; i < at; i++) {

@@ -19,10 +19,10 @@ class ClassState {
  * Shares the connections for clients' requests. Up to half of them are reserved, in equal parts for all classes of requests, so a
  * class is never stopped by the others. The rest are common, and each goes to the waiting class that has the fewest.
  *
- * A list, or a request in the classes `long` and `abroad`, may keep its place for a long time. A client or datacenter gets no further
- * such place once it has as many as are free, so it leaves about half for the next one.
+ * A list, or a request in the classes `long` and `abroad`, may keep its slot for a long time. A client or datacenter gets no further
+ * such slot once it has as many as are free, so it leaves about half for the next one.
  */
-export class RequestPlaces {
+export class ConnectionSlots {
   readonly #size: (wanted: number) => number;
   readonly #classes = Object.fromEntries(
     requestClasses.map((requestClass) => [requestClass, new ClassState()]),
@@ -32,7 +32,7 @@ export class RequestPlaces {
   #taken = 0;
   #waiting = 0;
 
-  /** `size`: the number of places while so many requests want one. It may change at any time. Each kind of list has at most `listsMax`. */
+  /** `size`: the number of slots while so many requests want one. It may change at any time. Each kind of list has at most `listsMax`. */
   constructor(size: (wanted: number) => number, listsMax: number) {
     this.#listsMax = listsMax;
     this.#size = size;
@@ -70,7 +70,7 @@ export class RequestPlaces {
     });
   }
 
-  /** How many more places a class can get now. */
+  /** How many more slots a class can get now. */
   #free(requestClass: RequestClass): number {
     const size = this.#size(this.#taken + this.#waiting);
     const half = Math.floor(size / 2);
