@@ -24,7 +24,7 @@ import { holdsOf, probed } from './probe.ts';
 // the longest stall of the event loop. Up to 100,000 keys the run fails if another client's slowest GET takes 50 ms or more.
 //
 //   GRAPEVINE_BENCH_HOLDS  `serving`, `collecting`, `catalog`, `moving` or `movingCatalog` alone
-//   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a way back (10)
+//   GRAPEVINE_BENCH_WRITES writes a second during a cutover and a rollback (10)
 
 const only = process.env['GRAPEVINE_BENCH_HOLDS'];
 const writesPerSecond = Number(process.env['GRAPEVINE_BENCH_WRITES'] ?? 10);

@@ -18,7 +18,7 @@ export interface ShadowReads {
 /** Comparisons may go on for so long after the reads of a round. */
 const settleMs = 250;
 
-/** Compares GETs of keys whose answers are compared with GETs that the gateway only passes on. */
+/** Compares GETs of keys whose answers are compared with GETs that the gateway only forwards. */
 export async function measureShadowReads(
   gateway: Server,
   keys: { readonly shadowed: (n: number) => string; readonly passed: (n: number) => string },

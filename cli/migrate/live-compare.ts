@@ -13,7 +13,7 @@ import { renderRehearsal, renderVerification } from './live-text.ts';
 import { printable } from '../../compat/text/table.ts';
 import { parseFileJson } from '../../migration/report/file-json.ts';
 
-// The commands that compare both sides and mend what differs, and the rehearsal of a cutover.
+// The commands that compare both sides and repair what differs, and the rehearsal of a cutover.
 
 export function registerComparisons(migrate: Command): void {
   registerVerify(migrate);

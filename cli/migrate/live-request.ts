@@ -5,10 +5,10 @@ export type MigrateFlags = ClientFlags & JsonFlag;
 
 const base = '/v1/grapevine/migration';
 
-/** Exit code of an order that could not be carried out as things are: red gates, a step called off, a difference. */
+/** Exit code of a request that could not be carried out as things are: red gates, a step called off, a difference. */
 const notDone = 1;
 
-/** Asks a gateway and prints what it answers. `failed`: begins the line about a failure. Answers the exit code. */
+/** Asks a gateway and prints what it answers. `failed`: begins the line about a failure. Returns the exit code. */
 // oxlint-disable-next-line no-unnecessary-type-parameters -- the gateway is trusted to answer in this form
 export function showAnswer<T>(
   flags: MigrateFlags,
@@ -23,7 +23,7 @@ export function showAnswer<T>(
   });
 }
 
-/** As `showAnswer`, for an order. `isDone`: whether the answer says that it was carried out. */
+/** As `showAnswer`, for a request. `isDone`: whether the answer says that it was carried out. */
 export async function sendOrder<T>(
   flags: MigrateFlags,
   failed: string,

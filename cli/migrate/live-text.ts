@@ -190,7 +190,7 @@ function readLines({ gateways }: StatusBody): readonly string[] {
   return size === 0 ? [] : [`Reads from Consul in the last minute: ${bytes(size)}/s, ${requests} requests/s`];
 }
 
-/** Whether the line of a rule tells of copying back: while it goes on, or if it left something behind. */
+/** Whether the line of a rule shows reverse replication: while it goes on, or if it left something behind. */
 function showsCopyingBack(reverse: NonNullable<RuleStatus['reverse']>, phase: string): boolean {
   return phase === 'cutover' || reverse.pending > 0 || reverse.quarantined > 0 || isSet(reverse.problem);
 }

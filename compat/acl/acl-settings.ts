@@ -3,7 +3,7 @@ import type { DefaultPolicy } from './authorizer.ts';
 /** What counts while it cannot be asked what a token may do: see Consul's `acl.down_policy`. */
 export type DownPolicy = 'allow' | 'deny' | 'extend-cache' | 'async-cache';
 
-/** Rights of tokens. Which there are is known by the Consul that is moved away from. */
+/** Permissions of tokens. Which there are is known by the Consul that is moved away from. */
 export interface AclSettings {
   /** How long what is known of a token, a policy or a role counts before it is asked for again. */
   readonly tokenTtlMs: number;
@@ -14,9 +14,9 @@ export interface AclSettings {
   readonly defaultToken: string;
   /** For questions by DNS; '': none. */
   readonly dnsToken: string;
-  /** May pause copying and order a panic whatever the source says, and nothing else; '': none. */
+  /** May pause copying and start a panic whatever Consul says, and nothing else; '': none. */
   readonly recoveryToken: string;
-  /** Lists of keys require the permission `list` on their prefix, also where the source does not tell that it wants so. */
+  /** Lists of keys require the permission `list` on their prefix, also where Consul does not report that setting. */
   readonly keyListPolicy: boolean;
 }
 
@@ -29,7 +29,7 @@ export interface FleetAclSettings {
   readonly defaultPolicy: DefaultPolicy;
   /** `acl.default_policy` is not set. Imported ACLs then keep that of their Consul. */
   readonly isPolicyUnset?: boolean;
-  /** Secret of a token with all rights, made at the start where there is none; '': none. */
+  /** Secret of a token with all permissions, made at the start where there is none; '': none. */
   readonly initialManagementToken: string;
   /** Held for Consul's clients that set and read them; a gateway needs none of them. */
   readonly agentToken: string;

@@ -35,7 +35,7 @@ const fileForm = z.record(z.string(), z.string());
 
 /**
  * The tokens of the configuration, and those that were set over HTTP since. The latter win, and are in a file of the data
- * directory where the configuration wants it: in Consul's format, so a swapped agent finds its tokens.
+ * directory where the configuration asks for it: in Consul's format, so a swapped agent finds its tokens.
  */
 export class AgentTokens {
   #configured: Configured;

@@ -140,7 +140,7 @@ function templatedProblem(
   return templateProblem(template, name);
 }
 
-/** The objects of a list, read as Go reads them. What is wrong in one is wrong with the whole: it could take rights away. */
+/** The objects of a list, read as Go reads them. What is wrong in one is wrong with the whole: it could take permissions away. */
 export function itemsOf<T>(fields: GoFields, name: string, read: (item: GoFields) => T): readonly T[] {
   return fields.array(name).map((value: JsonValue) => {
     const item = new GoFields(value, name);

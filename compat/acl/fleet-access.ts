@@ -37,7 +37,7 @@ interface Resolved {
   readonly expiresMs: number;
 }
 
-/** Distinct tokens whose rights are kept; the one that was resolved first goes first. */
+/** Distinct tokens whose permissions are kept; the one that was resolved first goes first. */
 const tokensMax = 50_000;
 
 const tokenTopic = topic.aclToken('');
@@ -53,7 +53,7 @@ const incomplete: Resolution = { kind: 'unavailable', message: incompleteText };
 
 /**
  * What the fleet's own ACLs allow a token, by this gateway's replica of them: so a gateway that is cut off goes on. What is
- * missing here may exist elsewhere: before a token is refused, or a policy passed over, this replica catches up with the others.
+ * missing here may exist elsewhere: before a token is refused, or a policy skipped, this replica catches up with the others.
  * If that fails, the token is `unavailable`. As at Consul's servers, which store the tokens too, `acl.down_policy` does not apply.
  */
 export class FleetAccess implements AccessControl {

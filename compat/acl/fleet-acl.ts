@@ -56,7 +56,7 @@ export interface AclParts {
   readonly fleet: GossipFleet;
   readonly propose: Propose;
   readonly tokens: AgentTokens;
-  /** What the source of a migration allows: it counts until the fleet has ACLs of its own. */
+  /** What Consul allows: it counts until the fleet has ACLs of its own. */
   readonly source: AccessControl;
   readonly newId: () => string;
   readonly randomBytes: (count: number) => Uint8Array;
@@ -67,7 +67,7 @@ export interface AclParts {
 export interface Acl {
   readonly access: AccessControl;
   readonly port: AclPort;
-  /** Answers another server that asks for a key. @throws where it gets none */
+  /** Responds to another server that asks for a key. @throws where it gets none */
   readonly sealingKey: (body: Uint8Array, from: string) => Promise<Uint8Array>;
   /** As `Revocations.serve`. */
   readonly revocations: Revocations['serve'];

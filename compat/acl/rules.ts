@@ -32,7 +32,7 @@ export interface NamedRule {
   readonly level: Level;
   /** The level is not written in lower case. As in Consul, every other rule for the same name then takes precedence. */
   readonly yields?: boolean;
-  /** Of a service: rights on its intentions, where the rule says more than what `level` implies. */
+  /** Of a service: permissions on its intentions, where the rule says more than what `level` implies. */
   readonly intentions?: Level;
 }
 

@@ -104,7 +104,7 @@ export class Sealing {
     if (this.#missing.size > before) this.#fetch();
   }
 
-  /** To be called regularly: asks again for missing keys, and seals what an earlier version or an archive left as plain text. */
+  /** To be called regularly: asks again for missing keys, and seals what an earlier version or a snapshot left as plain text. */
   async repair(): Promise<void> {
     const { fleet, propose } = this.#options;
     if (this.#missing.size > 0) this.#fetch();
@@ -118,7 +118,7 @@ export class Sealing {
     await propose({ kind: 'acl-seal', secrets });
   }
 
-  /** Answers the call of another server for a key. @throws where the caller is no server, or the key is not here */
+  /** Responds to the call of another server for a key. @throws where the caller is no server, or the key is not here */
   async keyFor(body: Uint8Array, from: string): Promise<Uint8Array> {
     const { view, fleet } = this.#options;
     if (!otherServers(fleet).some(({ facts }) => facts.id === from)) throw new Error('only servers get keys');

@@ -39,7 +39,7 @@ export class RulesUnreadable extends Error {}
 type Lifetimes = Pick<AclSettings, 'tokenTtlMs' | 'policyTtlMs' | 'roleTtlMs' | 'downPolicy'>;
 
 export interface TokenCacheOptions extends Scene, Lifetimes {
-  /** For a light agent, whose gateway works the rights out, `token` returns those. */
+  /** For a light agent, whose gateway works the permissions out, `token` returns those. */
   readonly store: Omit<TokenStore, 'token'> & {
     token(secret: string): Promise<TokenRecord | Resolution | null>;
   };
@@ -78,7 +78,7 @@ const lastingLimit = { maxSize: 50_000, sizeCalculation: () => 1 };
 const notFound: Resolution = { kind: 'refused', message: 'ACL not found' };
 
 /**
- * Tells rights by asking where tokens are kept, as Consul's client agents do: what was learnt counts for its time to live. Where
+ * Tells permissions by asking where tokens are kept, as Consul's client agents do: what was learnt counts for its time to live. Where
  * the store does not answer then, the down policy decides: what is kept by it counts for one more time to live. Requests that
  * come at once with one token ask once.
  */
@@ -93,7 +93,7 @@ export class TokenCache {
   /** By the id of the policy, as it was read last. */
   readonly #warnings = new LRUCache<string, PolicyWarning>(lastingLimit);
   readonly #roles: Lasting<Grants | null>;
-  /** The store did not answer the last question in time. Nobody waits for it who has rights to go on with. */
+  /** The store did not answer the last question in time. Nobody waits for it who has permissions to go on with. */
   #isSilent = false;
   #generation = 0;
   /** The latest generation that began with a change of roles or policies. */

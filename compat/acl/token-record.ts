@@ -53,7 +53,7 @@ export interface Scene {
 
 /**
  * What a token may do in this datacenter. `policies` has every policy that the token and its roles name and that exists.
- * The error names a policy that cannot be read: such a token must not be given the rest of its rights, since what is missing
+ * The error names a policy that cannot be read: such a token must not be given the rest of its permissions, since what is missing
  * may be what denies.
  */
 export function rightsOf(
@@ -79,7 +79,7 @@ export function rightsOf(
         continue;
       }
       const policy = policies.get(id);
-      // Deleted at the source since the token was read.
+      // Deleted at Consul since the token was read.
       if (policy === undefined || !here(policy.datacenters)) continue;
       const parsed = readPolicy(policy.rules);
       if (!parsed.ok) return err(`policy ${id}: ${parsed.error}`);

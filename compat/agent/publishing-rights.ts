@@ -29,7 +29,7 @@ export class PublishingRights {
     this.#options = options;
   }
 
-  /** The commands that the tokens allow. `wanted` is called once the rights are known, so that it sees the newest state. */
+  /** The commands that the tokens allow. `wanted` is called once the permissions are known, so that it sees the newest state. */
   async allowed(wanted: () => readonly CatalogCommand[]): Promise<readonly CatalogCommand[]> {
     const registered = [...this.#state.services.sorted(), ...this.#state.checks.sorted()].map(
       ([, existing]) => existing,

@@ -9,7 +9,7 @@ export function withLenientAnswers(socket: Duplex): Duplex {
   return Duplex.from({ readable: socket.pipe(new HeadRepair()), writable: socket });
 }
 
-/** Longer heads than this are passed on as they are. */
+/** Longer heads than this are forwarded as they are. */
 const headBytesMax = 1024 * 1024;
 /** A chunk may hold many short heads, so not all of it is searched for each. */
 const searchedBytes = 1024;

@@ -8,7 +8,7 @@ export type FlagKind = 'value' | 'boolean' | 'boolean-text' | 'switch';
  * Rewrites flags as Go's flag package reads them into what commander reads: `-data-dir /x`, `-data-dir=/x` and
  * `--data-dir=/x` all become `--data-dir=/x`, `-server` becomes `--server=true`. Go's rules: one dash or two are the
  * same, a flag with a value takes the next word whatever it looks like (`-http-port -1`), a boolean takes one after
- * `=` only, `--` ends the flags. A flag that is not known is passed on with two dashes, for the error message.
+ * `=` only, `--` ends the flags. A flag that is not known is forwarded with two dashes, for the error message.
  *
  * With `flagsFirst` the first word that is no flag ends the flags too, as in Go.
  */

@@ -209,7 +209,7 @@ export interface TelemetryConfig {
   readonly blockedPrefixes: readonly string[];
 }
 
-/** The source Consul of a migration, and how this gateway treats it. */
+/** The Consul that is migrated, and how this gateway treats it. */
 export interface MigrationConfig extends ValuesOf<typeof sourceKeys>, ValuesOf<typeof migrationKeys> {
   /** Addresses, of which the first that answers is used. Empty: no source. */
   readonly sources: readonly string[];

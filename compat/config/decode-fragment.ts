@@ -155,7 +155,7 @@ class FragmentDecoder {
   }
 
   #number(schema: object, given: number, path: string): number | undefined {
-    // Consul cuts the fraction off where it wants a whole number.
+    // Consul cuts the fraction off where it needs a whole number.
     const value = isValid(schema, given) ? given : Math.trunc(given);
     if (isValid(schema, value)) return value;
     if (value < 0) return this.#wrong(path, `cannot parse '${path}', ${value} overflows uint`, schema);

@@ -6,7 +6,7 @@ import { combinedKeys, migrationKeys, sourceKeys } from './own-keys.ts';
 
 const sourcesMax = 16;
 
-/** Settings for the migration from a source Consul. */
+/** Settings for the migration from Consul. */
 export function resolveMigration(settings: Settings): MigrationConfig {
   const set = settings.set.migration ?? {};
   const sources = resolveSources(settings, combinedKeys.source.read(settings));

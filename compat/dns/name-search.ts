@@ -12,7 +12,7 @@ export interface NameSearchOptions {
   readonly view: ReadView;
   readonly scheduler: Scheduler;
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => unknown;
-  /** Set while the source of a migration has the catalog. */
+  /** Set while Consul has the catalog. */
   readonly source: () => AskRemote | undefined;
   readonly distanceOf?: RegionDistance;
   readonly monoMs: () => number;

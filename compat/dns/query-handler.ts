@@ -49,12 +49,12 @@ export interface QueryHandlerOptions {
   /** As `Interceptor.responses`. */
   readonly responses?: () => ResponseSink | undefined;
   readonly onDefect: (error: unknown) => void;
-  /** Executes a prepared query with the rights of `caller`. `clientIp`: for queries that sort by it. */
+  /** Executes a prepared query with the permissions of `caller`. `clientIp`: for queries that sort by it. */
   readonly execute: (query: string, caller: Caller, clientIp: string) => Executed | Promise<Executed>;
-  /** Whose rights answers have: what `acl.tokens.dns` may not read is not there. */
+  /** Whose permissions answers have: what `acl.tokens.dns` may not read is not there. */
   readonly caller: () => Caller | Promise<Caller>;
   /**
-   * Returns the function that queries a remote catalog: that of another datacenter, or the source's during a
+   * Returns the function that queries a remote catalog: that of another datacenter, or Consul's during a
    * migration. Undefined if the catalog is this gateway's or unknown.
    */
   readonly remote?: (datacenter: string) => AskRemote | undefined;

@@ -27,7 +27,7 @@ interface Kept {
 }
 
 /**
- * Reads catalogs of other datacenters, and of the source during a migration. It uses their HTTP API as any client
+ * Reads catalogs of other datacenters, and of Consul during a migration. It uses their HTTP API as any client
  * does, so all of their rules apply.
  */
 export class RemoteCatalogs {

@@ -100,7 +100,7 @@ const followsMax = 3;
 const nameServersMax = 3;
 
 /**
- * Answers one question as Consul does, with one exception: a name that has no records but names below it, such as
+ * Responds to one question as Consul does, with one exception: a name that has no records but names below it, such as
  * `service.consul`, gets NOERROR. Consul's NXDOMAIN says that nothing is below it (RFC 8020), and so stops resolvers that ask
  * label by label (RFC 9156).
  */
@@ -294,7 +294,7 @@ function answerService(
   return { ...found(answers, additionals), limited: true };
 }
 
-/** Answers the name of a prepared query with what the query finds, in the order in which it finds it. */
+/** Responds to the name of a prepared query with what the query finds, in the order in which it finds it. */
 function answerQuery(
   question: Question,
   target: Extract<Target, { kind: 'query' }>,
@@ -345,7 +345,7 @@ function answerNode(question: Question, name: string, context: AnswerContext): S
 }
 
 /**
- * Answers an `.addr` name with the address in it, whatever the labels after the keyword. If another type was asked for, the
+ * Responds to an `.addr` name with the address in it, whatever the labels after the keyword. If another type was asked for, the
  * address is an additional record.
  */
 function answerAddress(question: Question, hex: string, context: OwnContext): Sections {
@@ -359,7 +359,7 @@ function answerAddress(question: Question, hex: string, context: OwnContext): Se
 }
 
 /**
- * Answers a reverse look-up with a PTR record of the node or else the service at this address, whatever the type of
+ * Responds to a reverse look-up with a PTR record of the node or else the service at this address, whatever the type of
  * the question.
  */
 function answerReverse(question: Question, name: string, context: ResolverContext): Resolution {

@@ -32,7 +32,7 @@ export function replayConflicts(
   );
 }
 
-/** Removes conflicts from this gateway for good: those given, or all that were replayed. */
+/** Removes conflicts from this gateway permanently: those given, or all that were replayed. */
 export function dropConflicts(
   orders: ConflictContext,
   ids: readonly string[] | undefined,

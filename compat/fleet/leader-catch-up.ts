@@ -21,8 +21,12 @@ interface Questions {
   giveUp?: () => void;
 }
 
-/** True: owners have vouched for all of a read. False: for the part that this region owns. Else the read is refused. */
-export type CatchUpResult = boolean | Unconfirmed;
+/**
+ * - `all-confirmed`: the owners of everything in the read have confirmed that this copy is current;
+ * - `region-confirmed`: only the part that this region owns is confirmed;
+ * - `Unconfirmed`: an owner has not responded, and the read is refused.
+ */
+export type CatchUpResult = 'all-confirmed' | 'region-confirmed' | Unconfirmed;
 
 export const stalledText = 'the disk of this gateway has stalled';
 
@@ -79,7 +83,8 @@ export class LeaderCatchUp {
     }
     if (asked.size === 0) return undefined;
     return Promise.all([...asked].map(([name, question]) => this.#insist(name, question))).then(
-      (refusals) => refusals.find((each) => each !== undefined) ?? isAll,
+      (refusals) =>
+        refusals.find((each) => each !== undefined) ?? (isAll ? 'all-confirmed' : 'region-confirmed'),
     );
   }
 

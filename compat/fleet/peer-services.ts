@@ -28,25 +28,25 @@ export interface PeerServicesOptions {
   readonly onEvent: (event: UserEvent) => void;
   /** Returns false if no session of this id expires here. */
   readonly renewSession: (id: string) => boolean | Promise<boolean>;
-  /** Answers a request that another datacenter forwarded. */
+  /** Responds to a request that another datacenter forwarded. */
   readonly http?: (body: Uint8Array) => Promise<Uint8Array>;
-  /** Answers the migration part of another gateway, whose node id is `from`. */
+  /** Responds to the migration part of another gateway, whose node id is `from`. */
   readonly migration?: (body: Uint8Array, from: string) => Promise<Uint8Array>;
-  /** Answers a follower in another datacenter, or a gateway of this one that needs a copy to catch up. */
+  /** Responds to a follower in another datacenter, or a gateway of this one that needs a copy to catch up. */
   readonly share?: (body: Uint8Array, pool: Called['pool']) => Promise<Uint8Array>;
   /** Reports recent requests, or purges the history of keys. */
   readonly incident?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
-  /** Takes a part of an archive that is to be restored. */
+  /** Takes a part of a snapshot that is to be restored. */
   readonly restore?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** Whether this server gets the data of a zone that another one has taken over, or the logs of one that leaves. */
   readonly receivesZone?: (grant: GrantName) => Promise<boolean>;
   /** As `OnlyCopy.hasLogs`. */
   readonly hasLogs?: (logs: SeenLogs) => Promise<boolean>;
-  /** Answers a gateway that is not in the WAN pool. */
+  /** Responds to a gateway that is not in the WAN pool. */
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** As `Revocations.serve`. */
   readonly revocations?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
-  /** Answers a server that asks for a key to the secrets of access control lists. */
+  /** Responds to a server that asks for a key to the secrets of access control lists. */
   readonly sealingKey?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
 }
 
@@ -100,7 +100,7 @@ const keyringForm = z.union([
   z.object({ node: text(256), ok: z.literal(false), error: text(1024) }),
 ]);
 
-/** Answers the calls of other gateways. Never throws: errors are part of the answer. */
+/** Responds to the calls of other gateways. Never throws: errors are part of the answer. */
 export class PeerServices {
   readonly #options: PeerServicesOptions;
 

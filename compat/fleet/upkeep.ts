@@ -13,7 +13,7 @@ import { nextPlacement, regionsOfGroups, type PlacementView, type ZoneRule } fro
 const placementIntervalMs = 5000;
 const floodIntervalMs = 10_000;
 
-/** Another member lives, and this gateway belongs to a cluster. */
+/** Another member is alive, and this gateway belongs to a cluster. */
 export function isConnected({ machine }: RunningFleet, pool: Pool): boolean {
   const swim = pool === 'lan' ? machine.swim : machine.wan?.swim;
   if (swim === undefined || (pool === 'lan' && machine.cluster === '')) return false;

@@ -63,7 +63,7 @@ export class ZoneFreshness {
     this.#source = source;
   }
 
-  /** Notes the proofs, for the times when the source is ahead. */
+  /** Notes the proofs, for the times when Consul is ahead. */
   keepProofs(): void {
     const { monoMs, zones, live, provedAtMs, isAhead } = this.#source;
     if (isAhead() || monoMs() - this.#keptAtMs < keptMs) return;

@@ -4,7 +4,7 @@ import type { ApiRequest, RouteResult } from '../wire/http.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 
-/** An answer of the source Consul that is sent to the client unchanged. */
+/** An answer of Consul that is sent to the client unchanged. */
 export interface ProxiedReply {
   readonly status: number;
   /** Names and values, alternating, without the headers of the connection. */
@@ -15,7 +15,7 @@ export interface ProxiedReply {
 }
 
 /**
- * A request that the source Consul answers. `reply` rejects only on defects: if the source cannot be reached, that
+ * A request that Consul answers. `reply` rejects only on defects: if Consul cannot be reached, that
  * is a reply with an error status.
  */
 export interface ProxiedRequest {

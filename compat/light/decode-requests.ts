@@ -24,7 +24,7 @@ const count = z.int().check(z.minimum(0));
 /** For the settings of a proxy, which are the largest of these objects. */
 const extraValuesMax = 20_000;
 
-/** Answers contain this text as it is. */
+/** Responses contain this text as it is. */
 const jsonObject = text.check(
   z.refine((each) => {
     if (hasMoreValues(Buffer.from(each), extraValuesMax)) return false;

@@ -28,7 +28,7 @@ export interface ExecutionPorts {
   readonly view: ReadView;
   readonly scheduler: Scheduler;
   readonly gateway: { readonly nodeName: string; readonly datacenter: string };
-  /** The rights of a token, by its secret. */
+  /** The permissions of a token, by its secret. */
   readonly callerOf: (token: string) => Caller | Promise<Caller>;
   /** The other datacenters that are known, the nearest first. */
   readonly otherDatacenters: () => readonly string[] | Promise<readonly string[]>;

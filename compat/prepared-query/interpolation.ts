@@ -228,7 +228,7 @@ class Parser {
     };
   }
 
-  /** Passes over space, and over this text if it comes next. */
+  /** Skips space, and this text if it comes next. */
   #take(symbol: string): boolean {
     this.#space();
     if (!this.#text.startsWith(symbol, this.#at)) return false;

@@ -3,7 +3,7 @@ import type { ProxiedReply } from '../http/interceptor.ts';
 import { failure, type Reply } from '../wire/http.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 
-/** Headers of this gateway's connection to the source, which mean nothing on the client's. */
+/** Headers of this gateway's connection to Consul, which mean nothing on the client's. */
 const hopByHop: ReadonlySet<string> = new Set([
   'connection',
   'keep-alive',
@@ -25,7 +25,7 @@ export function forwardedFailure(status: number, text: string): Reply {
   return { ...failure(status, text), isForwarded: true };
 }
 
-/** A reply of this gateway in the form of one that was passed on. */
+/** A reply of this gateway in the form of one that was forwarded. */
 export function ownReply(reply: Reply): ProxiedReply {
   const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
   const headers = ['Vary', 'Accept-Encoding'];
@@ -39,7 +39,7 @@ export function ownReply(reply: Reply): ProxiedReply {
   return { ...head, body: stream.once('close', () => stored.release()) };
 }
 
-/** The source's headers that go on to the client, as pairs in one list. */
+/** Consul's headers that go on to the client, as pairs in one list. */
 export function passedHeaders(raw: readonly string[]): readonly string[] {
   return withoutHeaders(raw, hopByHop);
 }

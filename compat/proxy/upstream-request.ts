@@ -5,14 +5,14 @@ import { encodePath } from '../wire/key-path.ts';
 import { parseIndex } from '../wire/read-options.ts';
 import { clientKey } from '../wire/client-key.ts';
 
-/** A request as it goes to the source. */
+/** A request as it goes to Consul. */
 export interface UpstreamRequest {
   readonly method: Method;
   /** Path and query, percent-encoded. */
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | AsyncIterable<Uint8Array> | undefined;
-  /** How long the source may wait before it answers. Undefined: the request is no blocking query. */
+  /** How long Consul may wait before it answers. Undefined: the request is no blocking query. */
   readonly blocksMs: number | undefined;
   /** Names the client for fair queuing. It is not sent. */
   readonly client?: string;
@@ -62,7 +62,7 @@ export function upstreamRequest(request: ApiRequest, highest: number): UpstreamR
   }
   // A token in the query may have characters that no header can carry. It takes precedence upstream too.
   if (query.get('token') === '') headers['x-consul-token'] = forwardedToken(request.token);
-  // Prepared queries may sort by the address of the client, which the source sees only so.
+  // Prepared queries may sort by the address of the client, which Consul sees only so.
   if (request.path.startsWith('/v1/query/'))
     headers['x-forwarded-for'] = request.header('x-forwarded-for') ?? request.remoteAddress;
   return {

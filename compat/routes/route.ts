@@ -18,7 +18,7 @@ export type Handler<Context = RouteContext> = (
  *
  * - `own`: this gateway itself, its agent and its fleet;
  * - `locks`: sessions with their keys, for the UI;
- * - `snapshot`: an archive of the whole datacenter;
+ * - `snapshot`: a snapshot of the whole datacenter;
  * - `query`: prepared queries, which move with the catalog;
  * - `acl`: access control lists, which move last;
  * - `event`: user events, which reach the agents of both sides;
@@ -79,11 +79,11 @@ export interface Route<Context = RouteContext> {
   readonly cached?: boolean;
   /** Its statuses 429 and 503 tell the health of a service or of the servers. They are results, and no refusals. */
   readonly statusShowsHealth?: true;
-  /** The right without which the endpoint is refused. Left out: its handler looks at rights, or there are none to have. */
+  /** The right without which the endpoint is refused. Left out: its handler looks at permissions, or there are none to have. */
   readonly guard?: Guard<Context>;
-  /** The agent's recovery token does for it (`acl.tokens.agent_recovery`), also while the source is silent. */
+  /** The agent's recovery token does for it (`acl.tokens.agent_recovery`), also while Consul is silent. */
   readonly takesRecoveryToken?: boolean;
-  /** Answers everybody, also with a token that does not exist. */
+  /** Serves everybody, also with a token that does not exist. */
   readonly ignoresToken?: boolean;
   /** The request's token is not even looked up, so trouble with ACLs cannot delay the answer. The caller has no permissions. */
   readonly resolvesNoToken?: boolean;

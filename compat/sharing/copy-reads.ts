@@ -58,7 +58,7 @@ const memoRowsMax = 100_000;
 const listPath = '/v1/catalog/services';
 const servicePaths: ReadonlySet<string> = new Set(['/v1/health/service/', '/v1/catalog/service/', listPath]);
 
-/** Answers clients from copies of other datacenters, where a copy can: see the table in docs/datacenters.md. */
+/** Serves clients from copies of other datacenters, where a copy can: see the table in docs/datacenters.md. */
 export class CopyReads {
   readonly #options: CopyReadsOptions;
   readonly #memo: TopicMemo;

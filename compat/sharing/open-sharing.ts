@@ -41,7 +41,7 @@ export interface Sharing {
   readonly reads: CopyReads;
   readonly rights: Pick<HomeRights, 'tokenAbroad' | 'requestAbroad'>;
   readonly aclHome: AclHome;
-  /** Answers a follower of another datacenter, or a gateway of this one that needs a copy to catch up. */
+  /** Responds to a follower of another datacenter, or a gateway of this one that needs a copy to catch up. */
   readonly serve: (body: Uint8Array, pool: Pool) => Promise<Uint8Array>;
   start(): void;
   stop(): void;

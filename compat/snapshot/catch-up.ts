@@ -29,7 +29,7 @@ export function behindText({ zone, reason }: Behind): string {
 }
 
 /**
- * Returns a note for each zone that may be outdated, or why no archive may be saved. By default only the owners of this region
+ * Returns a note for each zone that may be outdated, or why no snapshot may be saved. By default only the owners of this region
  * must confirm, so that a lost region does not end the backups of the others.
  */
 export async function catchUpForSave(

@@ -9,7 +9,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import { externalNodes, readZones } from '../../src/state/zones/zones.ts';
 import { Kind } from '../../src/state/kinds.ts';
 
-// What an archive lacks, and what a restore leaves out, as sentences for the operator.
+// What a snapshot lacks, and what a restore leaves out, as sentences for the operator.
 
 export function zoneText(prefix: string): string {
   if (prefix === externalNodes) return 'the zone of external nodes';
@@ -25,7 +25,7 @@ export function isUncopied(rule: PhaseRule, mirrored: readonly string[]): boolea
   return rule.phase === 'passthrough' || (rule.phase === 'mirror' && !mirrored.includes(ruleName(rule)));
 }
 
-/** What an archive of this state lacks. */
+/** What a snapshot of this state lacks. */
 export function lacks(view: ReadView, mirrored: readonly string[]): readonly string[] {
   const remedy = 'run "consul snapshot save" at a Consul server too';
   const notes = clientRules(phaseRules(view))
@@ -37,7 +37,7 @@ export function lacks(view: ReadView, mirrored: readonly string[]): readonly str
   return notes;
 }
 
-/** The settings of an archive that the fleet does not have, and that a restore does not bring back. */
+/** The settings of a snapshot that the fleet does not have, and that a restore does not bring back. */
 export function leftOut(archive: ReadView, view: ReadView): readonly string[] {
   const present = new Set(settingsOf(view));
   return settingsOf(archive).flatMap((text) => (present.has(text) ? [] : `not restored: ${text}`));

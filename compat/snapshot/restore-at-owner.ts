@@ -51,7 +51,7 @@ export class RestoreAtOwner {
     );
   }
 
-  /** Answers a call of `restore` at another gateway. */
+  /** Responds to a call of `restore` at another gateway. */
   async serve(body: Uint8Array): Promise<Uint8Array> {
     const id = Buffer.from(body.subarray(0, idBytes)).toString();
     const part = body.subarray(idBytes);

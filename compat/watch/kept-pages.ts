@@ -75,7 +75,7 @@ export class KeptPages implements PageCache {
     for (const list of this.#lists.values()) this.#drop(list);
   }
 
-  /** Answers whether the page is kept: of a list that is longer than there is room, the first pages are. */
+  /** Returns whether the page is kept: of a list that is longer than there is room, the first pages are. */
   #add(list: List, page: Page): boolean {
     if (this.#lists.get(list.name) !== list) return false;
     const at = lastNotAfter(list.pages, page.from);

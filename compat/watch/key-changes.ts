@@ -9,7 +9,7 @@ export interface KeyChangesOptions {
   readonly collectedBelow: () => number;
   /** Whether there are other gateways in this datacenter. */
   readonly hasPeers: () => boolean;
-  /** Calls `work` after so many milliseconds. Answers how to call it off. */
+  /** Calls `work` after so many milliseconds. Returns a function that cancels it. */
   readonly after: (ms: number, work: () => void) => () => void;
   /** From 0 to 1. */
   readonly random: () => number;

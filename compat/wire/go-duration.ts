@@ -28,7 +28,7 @@ const fractionDigitsMax = 19;
 
 /**
  * Parses what Go's `time.ParseDuration` parses (`"1h15m30.5s"`, `"-2ms"`, `"0"`).
- * The error is Go's text, as Consul passes it on to clients.
+ * The error is Go's text, as Consul forwards it to clients.
  */
 export function parseGoDuration(text: string): Result<Nanoseconds, string> {
   if (text.length > lengthMax)

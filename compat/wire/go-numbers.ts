@@ -1,6 +1,6 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
-/** Go's `strconv.ParseUint(text, 10, 64)`, with its error text, which Consul passes on with status 500. */
+/** Go's `strconv.ParseUint(text, 10, 64)`, with its error text, which Consul returns with status 500. */
 export function parseUint64(text: string): Result<bigint, string> {
   return parseGoUint(text, 64);
 }

@@ -17,14 +17,14 @@ export interface JoinParts {
   readonly fleet: Fleet;
   readonly store: Store;
   readonly log: Log;
-  /** The first join failed for good, as the configuration has it. */
+  /** The first join failed permanently, as the configuration has it. */
   readonly onExhausted: (reason: string) => void;
 }
 
 /** How long one name may take to be looked up. */
 const resolveMsMax = 5000;
 
-/** Looks for the other gateways, and places zones by rule from then on. Answers how to stop it. */
+/** Looks for the other gateways, and places zones by rule from then on. Returns a function that stops it. */
 export function joinFleet(parts: JoinParts): () => void {
   const { config, fleet, log } = parts;
   const { join } = config;

@@ -41,7 +41,7 @@ export interface Incidents {
   readonly counts: ClientCounts;
   /** Where the responses of light agents are counted for `grapevine top`. Undefined while nobody looks. */
   readonly agentResponses: () => ResponseSink | undefined;
-  /** Answers a call of another gateway. */
+  /** Responds to a call of another gateway. */
   readonly answer: AllGateways['answer'];
   start(): void;
   stop(): Promise<unknown>;

@@ -41,7 +41,7 @@ export interface Migration {
   readonly claimName: RunningMigration['claimName'];
   /** The index from which Consul needs tombstones; undefined: it needs none. */
   tombstonesNeededFrom(): number | undefined;
-  /** Answers what the migrations of other gateways ask. */
+  /** Responds to what the migrations of other gateways ask. */
   serve(body: Uint8Array, from: string): Promise<Uint8Array>;
   /** To be called once the gateway takes commands, and before it listens. */
   start(): Promise<void>;

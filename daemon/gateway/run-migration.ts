@@ -43,7 +43,7 @@ export interface MigrationParts {
 
 /** The migration of this gateway, all of it. */
 export interface RunningMigration extends Migrator {
-  /** Answers what the migrations of other gateways ask. */
+  /** Responds to what the migrations of other gateways ask. */
   serve(body: Uint8Array, from: string): Promise<Uint8Array>;
 }
 
@@ -66,7 +66,7 @@ type Handler = (body: unknown, from: string) => Promise<unknown>;
 
 /**
  * Makes the migration of this gateway: what it asks of the gateway is made of the gateway's parts. Nothing runs before
- * `start()`. `isLate`: the gateway answers clients already, and acts on every rule that it has heard of.
+ * `start()`. `isLate`: the gateway answers clients already, and has applied every rule that it has heard of.
  */
 export function makeMigration(parts: MigrationParts, isLate: boolean): RunningMigration {
   const handlers = new Map<string, Handler>();

@@ -58,7 +58,7 @@ export interface LightAgent extends RunningAgent {
   listen(): Promise<void>;
 }
 
-/** Answers that are under way when a stop begins get this long. */
+/** Responses that are under way when a stop begins get this long. */
 const stopGraceMs = 1000;
 /** In an undo, Consul's agent starts only after that time, and the host's programs wait for it. */
 const handOverGraceMs = 100;

@@ -17,7 +17,7 @@ import { summaryOf, unknownCause, type Cause } from '../ports/problem.ts';
 import type { Report } from '../report/model.ts';
 
 // Operators see the names of keys, nodes and services that their token may read at Consul. Counts are of all: they are what
-// a step is decided by. Answers may come from a gateway of another release, so each field may be missing. A text whose
+// a step is decided by. Responses may come from a gateway of another release, so each field may be missing. A text whose
 // names are not known is shown only to a token that may read everything.
 
 /** What an operator is shown of a response that the migration made with the migration token. */
@@ -31,7 +31,7 @@ export function shownTo(
   return show === undefined ? answer : { ...answer, body: show(answer.body as never, caller) };
 }
 
-/** Why a caller may not give an order that writes these keys at Consul; undefined: it may. */
+/** Why a caller may not give a request that writes these keys at Consul; undefined: it may. */
 export function lacksForKeys(caller: Caller, keys: readonly string[]): string | undefined {
   const lacking = keys.find((key) => !caller.rights.allows('key', key, 'write'));
   return lacking === undefined ? undefined : deniedText(caller, 'key', 'write', lacking);

@@ -39,7 +39,7 @@ export const peerFactsSchema = z.object({
   lacksConsul: z.boolean().optional(),
   /** Of the copier: Consul was told of all deregistrations below this index. */
   catalogTold: z.number(),
-  /** The rules that the gateway acts on. */
+  /** The rules that the gateway has applied. */
   rules: z
     .array(
       z.object({

@@ -2,7 +2,7 @@ import { failure, type Reply } from '../../compat/wire/http.ts';
 import { authorityOf, isDual, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 
-/** Answers a write whose rule has a later term at Consul: this gateway has not heard of a step. */
+/** Responds to a write whose rule has a later term at Consul: this gateway has not heard of a step. */
 export type RefuseMissedStep = (rule: PhaseRule, sourceTerm: number) => Reply;
 
 export function refuseMissedSteps({ log, metrics }: GatewayPort): RefuseMissedStep {

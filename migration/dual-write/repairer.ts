@@ -197,7 +197,7 @@ export class Repairer {
     return deleted.problem ?? store(deleted.last);
   }
 
-  /** Whether Consul decides the key, and it is a key of clients. */
+  /** Whether Consul owns the key, and it is a key of clients. */
   #isSources(key: string): boolean {
     const rule = this.#options.phases.ofKey(key);
     return rule !== undefined && authorityOf(rule.phase) === 'source' && !isGatewayKey(key);

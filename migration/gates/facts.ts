@@ -34,7 +34,7 @@ export interface GateFacts {
   readonly verdicts?: VerdictsFact | undefined;
   /** Rules that the migration token lacks to see the whole catalog. Read for the same steps, of the catalog. */
   readonly unreadable?: readonly string[] | undefined;
-  /** Rights that reverse replication after a cutover needs and the migration token lacks; undefined: Consul does not tell. */
+  /** Permissions that reverse replication after a cutover needs and the migration token lacks; undefined: Consul does not tell. */
   readonly missingRights: readonly string[] | undefined;
   /** How far the copier is; undefined: it copies nothing of this, or there is no copier. */
   readonly progress: ReplicationProgress | undefined;
@@ -75,7 +75,7 @@ export interface GatewayFact {
   readonly alive: boolean;
   /** The operator left it out, with a reason. */
   readonly without: boolean;
-  /** The step of the rule that it acts on; undefined: it did not respond. */
+  /** The step of the rule that it has applied; undefined: it did not respond. */
   readonly step: number | undefined;
   /** Requests under way there that were routed before that step. */
   readonly older: number;
@@ -89,7 +89,7 @@ export interface AccessFact {
 }
 
 export interface ReverseFact {
-  /** Entries that wait to be copied back. */
+  /** Entries that wait to be replicated back. */
   readonly pending: number;
   readonly lagMs: number;
   /** Contested keys. */

@@ -140,7 +140,7 @@ export function rehearsalGate({ rehearsal }: GateFacts): GateFinding {
     : { ...red(`the rehearsal at ${at} was before the last cutover or rollback; ${byRun}`), isWaiting: true };
 }
 
-export function wayBackGate({ reverse }: GateFacts): GateFinding {
+export function rollbackGate({ reverse }: GateFacts): GateFinding {
   if (reverse === undefined) return unknown('reverse replication is not running');
   if (reverse.lost) return red('too many keys wait for reverse replication');
   if (reverse.problem !== undefined)

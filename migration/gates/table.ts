@@ -202,7 +202,7 @@ export const gateTable: readonly Row[] = [
     name: 'way-back',
     question: 'rollback',
     steps: ['rollback'],
-    judge: judges.wayBackGate,
+    judge: judges.rollbackGate,
     requires: 'Reverse replication runs, and has no problem.',
     remedy: 'Fix the problem that the gate names. If too many keys waited, Consul needs a new copy.',
   },

@@ -20,7 +20,7 @@ export function routeAutopilot(context: PartContext, asked: RoutedRequest, sides
   const { proxy } = context;
   if (!autopilotPaths.has(asked.route.path) || proxy === undefined || isFinished(context)) return undefined;
   const own = sides.respond(asked, serveLocally(asked));
-  return { kind: 'deferred', reply: worseHealth(asked.request, proxy, own, sides.consul.decidesAny) };
+  return { kind: 'deferred', reply: worseHealth(asked.request, proxy, own, sides.consul.ownsAny) };
 }
 
 /**

@@ -38,7 +38,7 @@ export interface Script {
 type Role = 'server' | 'gateway' | 'consul' | '# consul' | 'host';
 type Row = Machine & { readonly role: Role; readonly datacenter: string };
 
-/** Only such an address is given to ssh, which passes it on to a shell in a ProxyCommand. */
+/** Only such an address is given to ssh, which forwards it to a shell in a ProxyCommand. */
 export function isPlainAddress(address: string): boolean {
   return /^[A-Za-z0-9:][A-Za-z0-9.:_-]*$/.test(address);
 }

@@ -348,7 +348,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   };
 }
 
-/** An order whose body has to fit a schema. */
+/** A request whose body has to fit a schema. */
 function checked<S extends z.ZodType>(
   schema: S,
   run: (order: z.infer<S>, asked: Asked) => Promise<MigrationAnswer>,

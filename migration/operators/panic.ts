@@ -43,7 +43,7 @@ export async function panic(
   };
 }
 
-/** Puts the rules below a prefix that Consul decides into passthrough at this gateway, at once. Returns those rules. */
+/** Puts the rules below a prefix that Consul owns into passthrough at this gateway, at once. Returns those rules. */
 export function panicHere(
   phases: ReplicaPhases,
   panicked: PanickedRules,

@@ -96,7 +96,7 @@ export function diffCommand(
 
 class UnreadableError extends Error {}
 
-/** Answers 2 for a file that cannot be read or written, with one line that says which and why. */
+/** Returns 2 for a file that cannot be read or written, with one line that says which and why. */
 async function guarded(host: ReportHost, command: () => Promise<ReportExitCode>): Promise<ReportExitCode> {
   try {
     return await command();

@@ -11,7 +11,7 @@ export interface StepCheck {
 }
 
 export interface ConsistentRead extends StepCheck {
-  /** This gateway's own response; undefined: Consul still decides, as far as this gateway knows. */
+  /** This gateway's own response; undefined: Consul still owns the key, as far as this gateway knows. */
   readonly here: () => Promise<ProxiedReply> | undefined;
 }
 

@@ -38,8 +38,7 @@ export class DatacenterRouter {
       ...cutOverDatacenters(gateway.view),
     ];
     const { catalog } = phases;
-    const readsConsul =
-      catalog === undefined ? this.#source.decidesAny : readerOf(catalog.phase) === 'source';
+    const readsConsul = catalog === undefined ? this.#source.ownsAny : readerOf(catalog.phase) === 'source';
     if (readsConsul && joined.length === 0) return this.#source.pass(asked);
     if (datacenters === undefined && joined.length === 0) return undefined;
     const { query } = asked.request;

@@ -49,7 +49,7 @@ export class HostRouter {
 
   /** As `Interceptor.forwardsEvents`. */
   get forwardsEvents(): boolean {
-    return this.#source.decidesAny && this.#events?.isDenied === true;
+    return this.#source.ownsAny && this.#events?.isDenied === true;
   }
 
   /** Routes the family `own`. */
@@ -71,7 +71,7 @@ export class HostRouter {
     if (asked.request.method === 'GET')
       return this.forwardsEvents ? this.#source.pass(asked, [], () => !this.forwardsEvents) : undefined;
     // On a swapped server, Consul's agent runs the watches of events.
-    const isForConsul = this.#source.decidesAny || followsConsul(settings.server?.state ?? 'final');
+    const isForConsul = this.#source.ownsAny || followsConsul(settings.server?.state ?? 'final');
     if (proxy === undefined || !isForConsul) return this.#source.passUnruled(asked);
     const reply = proxy.passWhole(upstreamRequest(asked.request, Infinity)).then((answer): Reply => {
       if (answer.kind !== 'answer') return unreachable(answer.why);

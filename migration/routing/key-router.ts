@@ -361,7 +361,7 @@ export class KeyRouter {
     if (catalog !== undefined) {
       return { rules: [], authority: authorityOf(catalog.phase), reader: readerOf(catalog.phase) };
     }
-    const side = this.#parts.source.decidesAny ? 'source' : 'here';
+    const side = this.#parts.source.ownsAny ? 'source' : 'here';
     return { rules: [], authority: side, reader: side };
   }
 
@@ -450,7 +450,7 @@ export class KeyRouter {
     );
   }
 
-  /** A write that this fleet decides. It may take a lock with a session that only Consul has yet. */
+  /** A write that the gateways own. It may take a lock with a session that only Consul has yet. */
   #decideHere(own: RouteResult): RouteResult {
     const { sessions } = this.#parts;
     const { gateway } = this.#context;

@@ -146,7 +146,7 @@ export class PhaseInterceptor implements Interceptor {
   }
 
   proxiesUnknownPath(path: string): boolean {
-    return this.#source.decidesAny && this.#context.proxy !== undefined && path.startsWith('/v1/');
+    return this.#source.ownsAny && this.#context.proxy !== undefined && path.startsWith('/v1/');
   }
 
   forwardsEvents(): boolean {
@@ -160,7 +160,7 @@ export class PhaseInterceptor implements Interceptor {
 
   get forwardsCatalog(): boolean {
     const { catalog } = this.#context.phases;
-    if (catalog === undefined) return this.#source.decidesAny;
+    if (catalog === undefined) return this.#source.ownsAny;
     return catalog.phase === 'local-reads'
       ? !this.copy.isCurrent([catalog])
       : authorityOf(catalog.phase) === 'source';
@@ -272,7 +272,7 @@ export class PhaseInterceptor implements Interceptor {
     return family === 'catalog' && catalog !== undefined ? [catalog] : [];
   }
 
-  /** Answers a request. By default it is routed from the beginning. */
+  /** Responds to a request. By default it is routed from the beginning. */
   async #answer(asked: RoutedRequest, route = this.#route(asked)): Promise<Reply> {
     const routed = route ?? serveLocally(asked);
     switch (routed.kind) {

@@ -26,7 +26,7 @@ export interface QueryRouterParts extends CatalogRouterParts {
 }
 
 /**
- * Routes requests about prepared queries by the rule of the catalog, with which they move. Answers are not compared: instances come
+ * Routes requests about prepared queries by the rule of the catalog, with which they move. Responses are not compared: instances come
  * in a random order.
  */
 export class QueryRouter {

@@ -9,7 +9,7 @@ export type Routed = RouteResult | ProxiedRequest | undefined;
 
 /** What the rules for ACLs, snapshots and autopilot need of the router. */
 export interface Sides {
-  readonly consul: Pick<SourcePass, 'pass' | 'passUnruled' | 'decidesAny'>;
+  readonly consul: Pick<SourcePass, 'pass' | 'passUnruled' | 'ownsAny'>;
   /** Resolves to the response for a routed request. Without `routed`, the request is routed from the beginning. */
   readonly respond: (asked: RoutedRequest, routed?: Routed) => Promise<Reply>;
 }

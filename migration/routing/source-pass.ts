@@ -18,7 +18,7 @@ export class SourcePass {
   readonly #observer: SourceReplyObserver;
   /** Each function checks whether a blocking query that waits at Consul must now be served by this gateway. */
   readonly #waits = new Set<() => void>();
-  #decidesAny = false;
+  #ownsAny = false;
 
   constructor(context: PartContext, underWay: RequestsUnderWay) {
     this.#context = context;
@@ -30,7 +30,7 @@ export class SourcePass {
   start(): () => void {
     const { phases } = this.#context;
     const look = (): void => {
-      this.#decidesAny = clientRules(phases.rules).some(({ phase }) => authorityOf(phase) === 'source');
+      this.#ownsAny = clientRules(phases.rules).some(({ phase }) => authorityOf(phase) === 'source');
       this.checkWaits();
     };
     look();
@@ -42,9 +42,9 @@ export class SourcePass {
     for (const wait of [...this.#waits]) wait();
   }
 
-  /** Whether Consul decides anything that is migrated. */
-  get decidesAny(): boolean {
-    return this.#decidesAny;
+  /** Whether Consul owns anything that is migrated. */
+  get ownsAny(): boolean {
+    return this.#ownsAny;
   }
 
   /** Queries of clients that wait at Consul. */
@@ -52,9 +52,9 @@ export class SourcePass {
     return this.#waits.size;
   }
 
-  /** Routes a request that no rule is about: Consul answers it for as long as it decides anything. */
+  /** Routes a request that no rule is about: Consul answers it for as long as it owns anything. */
   passUnruled(asked: RoutedRequest): Routed {
-    return this.#decidesAny ? this.pass(asked) : undefined;
+    return this.#ownsAny ? this.pass(asked) : undefined;
   }
 
   /**

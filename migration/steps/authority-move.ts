@@ -38,7 +38,7 @@ export interface Move {
   readonly acceptsLowerIndexes?: boolean;
 }
 
-/** What a move does. Gateways are named by their node names; waits are in milliseconds. */
+/** What a cutover or rollback does. Gateways are named by their node names; waits are in milliseconds. */
 export interface MoveActions {
   /** All live gateways, without those that the operator left out. */
   readonly participants: readonly string[];

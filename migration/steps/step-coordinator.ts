@@ -41,7 +41,7 @@ import { errorText } from '../../src/kernel/error-text.ts';
 import type { Cause } from '../ports/problem.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 
-/** What came of an order to make a step. */
+/** What came of a request to make a step. */
 export interface StepReport {
   readonly kind: MigrationKind;
   readonly prefix: string;
@@ -52,8 +52,8 @@ export interface StepReport {
    * - `would`: a dry run;
    * - `blocked`: gates are not green;
    * - `called-off`: authority could not be moved, and everything is as before;
-   * - `waiting`: the step is made, and not all gateways act on it yet;
-   * - `done`: the step is made, and all gateways act on it.
+   * - `waiting`: the step is made, and not all gateways have applied it yet;
+   * - `done`: the step is made, and all gateways have applied it.
    */
   readonly result: 'would' | 'blocked' | 'called-off' | 'waiting' | 'done';
   readonly gates: readonly Gate[];
@@ -62,7 +62,7 @@ export interface StepReport {
   /** What the step does, in words. */
   readonly actions: readonly string[];
   readonly rule: PhaseRule | null;
-  /** Gateways that do not act on the step yet, and why. */
+  /** Gateways that have not applied the step yet, and why. */
   readonly waitingFor: readonly LateGateway[];
   readonly message: string;
   /** Of a step that was called off. */
@@ -416,7 +416,7 @@ export class StepCoordinator {
           isHeld: isPaused,
           ...(isComplete && { gateways: participants }),
         }),
-      // Keys are copied back by the owner of their zone, which is this gateway, and the catalog by the copier.
+      // Keys are replicated back by the owner of their zone, which is this gateway, and the catalog by the copier.
       drainReverse: async (waitMs, isPaused) => {
         const heads = isKv ? [] : await this.#heads(order.without);
         const name = isKv ? gateway.nodeName : copierName();

@@ -28,7 +28,7 @@ export interface ParticipantParts {
   readonly exported: Pick<CatalogReverseReplication, 'drained'> | undefined;
 }
 
-/** Answers the coordinator of a step for this gateway. Returns a function that stops it. */
+/** Responds to the coordinator of a step for this gateway. Returns a function that stops it. */
 export function serveStepCalls(context: PartContext, parts: ParticipantParts): () => void {
   const { gateway, phases } = context;
   const { pauses, interceptor, replication, reverse, exported, sessions } = parts;

@@ -207,7 +207,7 @@ export class Placeholder {
     }
   }
 
-  /** As `leave`, for good. */
+  /** As `leave`, permanently. */
   async remove(): Promise<void> {
     if (this.#config.dataDir === undefined) return;
     this.#isKept = false;

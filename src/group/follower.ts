@@ -32,7 +32,7 @@ export class Follower {
     if (this.#takeKept() || isAsked) this.#answer();
   }
 
-  /** Answers an offer that has to wait for this server's disk. The answer confirms the ballot, and claims no slot. */
+  /** Responds to an offer that has to wait for this server's disk. The answer confirms the ballot, and claims no slot. */
   overhear({ round, slot }: Offer): void {
     this.#overheard = Math.max(this.#overheard, slot?.number ?? 0);
     if (round > this.#round) this.#server.send(this.leader, { ...this.#held, round, taken: 0 }, true);

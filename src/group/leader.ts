@@ -163,7 +163,7 @@ export class Leader {
     }
   }
 
-  /** Answers a standby's question for the head. A leader that may have been replaced asks its majority first. */
+  /** Responds to a standby's question for the head. A leader that may have been replaced asks its majority first. */
   tellHead(standby: Seat, id: number): void {
     const answer = (isLeader: boolean): void => {
       const { head } = this;

@@ -28,7 +28,7 @@ export interface Offer {
   readonly slot: Slot | null;
 }
 
-/** Answers an offer. Numbers are those of slots of this ballot; 0 for none. */
+/** Responds to an offer. Numbers are those of slots of this ballot; 0 for none. */
 export interface Held {
   readonly kind: 'held';
   readonly round: number;
@@ -47,7 +47,7 @@ export type Body =
   /** Asks for a vote. A trial (Raft's pre-vote) asks whether the sender would win the next ballot, and binds nobody. */
   | { readonly kind: 'candidacy'; readonly isTrial: boolean; readonly slot: SlotId }
   | { readonly kind: 'vote'; readonly isTrial: boolean }
-  /** Answers a message of an earlier ballot. */
+  /** Responds to a message of an earlier ballot. */
   | { readonly kind: 'outdated' }
   /** The leader has stepped down, and the receiver is to stand at once. */
   | { readonly kind: 'handover' }

@@ -12,7 +12,7 @@ export function unreachable(value: never): never {
   throw new InvariantError(`unreachable value: ${String(value)}`);
 }
 
-/** Answers a value that the surrounding code guarantees to exist. */
+/** Returns a value that the surrounding code guarantees to exist. */
 export function must<T>(value: T | undefined | null, why = 'a value that must exist is missing'): T {
   assert(value !== undefined && value !== null, why);
   return value;

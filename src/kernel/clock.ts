@@ -1,4 +1,4 @@
-/** Time for all code outside the machine. A gateway has one clock, which its composition root passes on. */
+/** Time for all code outside the machine. A gateway has one clock, which its composition root hands to its parts. */
 export interface Clock {
   /** For durations and deadlines. It never steps, and means nothing in another process. */
   readonly monoMs: () => number;

@@ -5,7 +5,7 @@ export type Stamp = Brand<number, 'Stamp'>;
 
 /**
  * What one gateway shows as X-Consul-Index and ModifyIndex. Same scale as a `Stamp`, but it belongs to the
- * gateway that answers: never compare indexes of two gateways, or an index with a source Consul's.
+ * gateway that answers: never compare indexes of two gateways, or an index with Consul's.
  */
 export type GatewayIndex = Brand<number, 'GatewayIndex'>;
 
@@ -43,7 +43,7 @@ export function suffixOfIndex(index: number): number {
   return ((index % (2 * suffixCount)) - 1) / 2;
 }
 
-/** A time in 2005, in microseconds. Lower indexes are those of a source Consul, copied. */
+/** A time in 2005, in microseconds. Lower indexes are those of Consul, copied. */
 export const readingMin = 2 ** 50;
 
 /** Whether `freshIndex` made this index. */

@@ -155,7 +155,7 @@ export class EntryApplier {
     this.#untried = [];
   }
 
-  /** Merges some of the deferred entries again, and the next ones at `retryAtMs`. Answers the origins concerned. */
+  /** Merges some of the deferred entries again, and the next ones at `retryAtMs`. Returns the origins concerned. */
   retryDeferred(now: Instant): readonly Applied[] {
     const concerned = new Set(this.#untried.length === 0 ? this.#beginRetry() : []);
     for (let records = 0; records < recordsPerStep;) {
@@ -176,7 +176,7 @@ export class EntryApplier {
     return [...concerned].map((origin) => this.#refreshed(origin));
   }
 
-  /** Answers the origins that have deferred entries. */
+  /** Returns the origins that have deferred entries. */
   #beginRetry(): Iterable<OriginId> {
     for (const [origin, deferred] of this.#deferred) {
       deferred.seqs = noSeqs;
@@ -242,7 +242,7 @@ export class EntryApplier {
     }
   }
 
-  /** Answers whether the entry was new here. */
+  /** Returns whether the entry was new here. */
   #merge(origin: OriginId, body: EntryBody, now: Instant, isInOrder = false): boolean {
     const entry: LogEntry = { origin, ...bodyOf(body) };
     const result = this.#log.merge(entry, now, isInOrder);
@@ -260,7 +260,7 @@ export class EntryApplier {
     }
   }
 
-  /** Answers whether it was not deferred before. */
+  /** Returns whether it was not deferred before. */
   #defer(origin: OriginId, body: EntryBody): boolean {
     let deferred = this.#deferred.get(origin);
     if (deferred === undefined) {

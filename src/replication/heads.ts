@@ -238,7 +238,7 @@ export class Heads {
     this.#awaited.delete(row);
   }
 
-  /** Answers whether the head is above what is seen here. */
+  /** Returns whether the head is above what is seen here. */
   #learn(entry: Head, travelMs: number | undefined, nowMs: number): boolean {
     const origins = this.#origins;
     const row = origins.row(entry.origin);

@@ -45,7 +45,7 @@ export class LogReports {
     outbox.sendNow(writer.endpoint, 'packet', { kind: 'log-tell', by, origin, head, forked: true });
   }
 
-  /** Answers a writer that has just started. `head`: how far its log is known, here or elsewhere. */
+  /** Responds to a writer that has just started. `head`: how far its log is known, here or elsewhere. */
   answer(from: Endpoint, message: LogAskMessage, head: number): void {
     const { log, topology, outbox } = this.#options;
     const by = topology.self.id;

@@ -98,7 +98,7 @@ export interface ReplicatedLog {
    * Whether other entries may be deferred until this one is merged. Then it is merged at once, even when it is partial.
    */
   unblocksOthers(entry: Pick<LogEntry, 'records'>): boolean;
-  /** Whether the stamp of a record is a reading of a gateway's clock, and not a source Consul's index. */
+  /** Whether the stamp of a record is a reading of a gateway's clock, and not Consul's index. */
   hasClockStamp(record: ReplicatedRecord): boolean;
   /**
    * The seen entries of a range, newest first; those of which no register is left come without records. Stops after
@@ -113,7 +113,7 @@ export interface ReplicatedLog {
    * over registers that are newer there. Drops registers that the page lacks although `context`, which the other
    * replica had seen when it read the page, covers their dots: they were deleted, and the tombstone was collected.
    * A deletion beyond a fence is a conflict instead. All pages of one transfer have the same `context`.
-   * Answers how many registers changed here.
+   * Returns how many registers changed here.
    */
   join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number;
   /** Counts everything in `context` as seen, once what it stands for is here. */

@@ -22,7 +22,7 @@ export class OriginTable {
   /** The highest seq that any gateway is known to have. */
   heads = new Float64Array(16);
   /**
-   * The newest head that a peer told, to be passed on: the head, the second of stamps, and when (own clock) it was
+   * The newest head that a peer told, to be forwarded: the head, the second of stamps, and when (own clock) it was
    * true.
    */
   newsHead = new Float64Array(16);

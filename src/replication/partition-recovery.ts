@@ -35,7 +35,7 @@ export class PartitionRecovery {
     return this.#dueMs;
   }
 
-  /** A member that was taken for dead lives. */
+  /** A member that was taken for dead is alive. */
   memberReturned(peer: Peer, nowMs: number): void {
     this.#returned.push(peer);
     this.#dueMs = Math.min(this.#dueMs, nowMs + gatherMs);

@@ -175,7 +175,7 @@ export class RegionFreshness {
   }
 
   /**
-   * Takes in a peer's claim that travelled `travelMs` at most. Answers false when what was seen here has differed from
+   * Takes in a peer's claim that travelled `travelMs` at most. Returns false when what was seen here has differed from
    * the peer's claims for `pendingMs`: entries may be missing that are not on their way.
    */
   receive(claim: RegionClaim, travelMs: number, nowMs: number): boolean {

@@ -191,7 +191,7 @@ export class Replication {
     this.#stability.membersChanged();
   }
 
-  /** To be called before a log is removed. Answers false, and it must stay, while entries of it are on their way. */
+  /** To be called before a log is removed. Returns false, and it must stay, while entries of it are on their way. */
   forgetLog(origin: OriginId, now: Instant): boolean {
     if (this.#sync.isFetching(origin) || this.#applier.waitingSeqs(origin).length > 0) return false;
     const row = this.#origins.row(origin);

@@ -33,7 +33,7 @@ export function highestReusedSeq(
 
 /**
  * Whether this replica has seen entries that the asking writer lost: with seqs above the head that its run began with,
- * and stamps from before that run. Records that a source Consul decided carry its ModifyIndex as their stamp, which is
+ * and stamps from before that run. Records that Consul wrote carry its ModifyIndex as their stamp, which is
  * far below any clock reading and proves nothing.
  */
 export function hasEntriesLostBy(log: ReplicatedLog, { origin, head, stamp }: LogAskMessage): boolean {

@@ -43,7 +43,7 @@ export interface SyncOpenMessage {
   readonly digests: Uint8Array;
 }
 
-/** Answers `sync-open`: nothing differs. */
+/** Responds to `sync-open`: nothing differs. */
 export interface SyncSameMessage {
   readonly kind: 'sync-same';
   readonly id: number;
@@ -56,7 +56,7 @@ export interface SyncBusyMessage {
   readonly retryMs: number;
 }
 
-/** Answers `sync-open`: what the sender has seen of the origins in the buckets whose digests differ. */
+/** Responds to `sync-open`: what the sender has seen of the origins in the buckets whose digests differ. */
 export interface SyncVectorMessage {
   readonly kind: 'sync-vector';
   readonly id: number;
@@ -167,7 +167,7 @@ export interface AuditRow extends Cursor {
   readonly live: boolean;
 }
 
-/** Answers `audit-ask` where the runs differ: the sender's rows, and what it had seen when it read them. */
+/** Responds to `audit-ask` where the runs differ: the sender's rows, and what it had seen when it read them. */
 export interface AuditRowsMessage {
   readonly kind: 'audit-rows';
   /** Unused. It keeps the position of the next field. */
@@ -180,7 +180,7 @@ export interface AuditRowsMessage {
   readonly rows: readonly AuditRow[];
 }
 
-/** Answers `audit-ask` where the runs are equal. */
+/** Responds to `audit-ask` where the runs are equal. */
 export interface AuditSameMessage {
   readonly kind: 'audit-same';
   readonly id: number;

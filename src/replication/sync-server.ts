@@ -33,7 +33,7 @@ const busyRetryMs = 80;
 const incompleteRetryMs = 100;
 
 /**
- * Answers the syncs and state transfers of peers. The peers keep their progress; this side only limits how many there
+ * Responds to the syncs and state transfers of peers. The peers keep their progress; this side only limits how many there
  * are.
  */
 export class SyncServer {

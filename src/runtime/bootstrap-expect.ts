@@ -14,7 +14,7 @@ export interface BootstrapExpectOptions {
   readonly join: (ids: readonly string[]) => void;
   /** Founds the cluster; `hasCluster` is true when it returns. */
   readonly found: () => void;
-  /** Answers how to cancel the timer. */
+  /** Returns a function that cancels the timer. */
   readonly setTimer: (run: () => void, afterMs: number) => () => void;
   /** Called with why there is no datacenter yet, whenever the reason changes. */
   readonly onWaiting: (reason: string) => void;
@@ -49,7 +49,7 @@ export function startBootstrapExpect(options: BootstrapExpectOptions): Bootstrap
     // A gateway with a cluster must no longer look as if it waited for others.
     if (shown !== undefined) setTags({});
   };
-  /** Answers the ids of members to join meanwhile; undefined when this gateway has a cluster. */
+  /** Returns the ids of members to join meanwhile; undefined when this gateway has a cluster. */
   const decide = (): readonly string[] | undefined => {
     if (over) return undefined;
     if (hasCluster()) {

@@ -20,7 +20,7 @@ const checkIntervalMs = 5000;
 /** Tombstones that one commit removes at most: some milliseconds of work. */
 const collectMax = 64;
 
-/** Regularly removes old tombstones and checks the database file. Answers how to stop. */
+/** Regularly removes old tombstones and checks the database file. Returns a function that stops it. */
 export function startHousekeeping(options: HousekeepingOptions): () => void {
   const { loop, monoMs, highestIndex, tombstoneMs, intervalMs } = options;
   /** Indexes since the start, oldest first: what was shown long enough is told by them, not by the wall clock. */

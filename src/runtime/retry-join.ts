@@ -112,7 +112,7 @@ export interface RetryJoinOptions extends JoinSteps {
   /** Whether another member is alive, and this gateway belongs to a cluster. */
   readonly connected: () => boolean;
   readonly monoMs: () => number;
-  /** Answers how to cancel the timer. */
+  /** Returns a function that cancels the timer. */
   readonly setTimer: (run: () => void, afterMs: number) => () => void;
   readonly log: Pick<Logger, 'info' | 'warn'>;
   /** The first join was given up. The process must end, as Consul's does. */

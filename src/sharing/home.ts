@@ -43,7 +43,7 @@ interface Served {
 const idleMsMax = 60_000;
 const servedMax = 1024;
 
-/** Answers the followers of this datacenter. Any gateway can; it does nothing until one of them calls. */
+/** Responds to the followers of this datacenter. Any gateway can; it does nothing until one of them calls. */
 export class Home {
   readonly #ports: HomePorts;
   readonly #served = new Map<string, Served>();

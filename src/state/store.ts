@@ -228,7 +228,7 @@ export type SlicedTransaction = (work: () => boolean) => boolean;
 export interface Disk {
   /**
    * As `Store.transact`, but returns before the transaction is on disk. Until then reads of registers show the state before it.
-   * Answers false if it needs no flush. Else `done` is called later, with the error if the disk has failed.
+   * Returns false if it needs no flush. Else `done` is called later, with the error if the disk has failed.
    */
   transact(work: () => void, done: (error: unknown) => void): boolean;
   /** A transaction that begins while the disk is busy calls `hurry` first. */
@@ -255,7 +255,7 @@ export interface Store extends ReadView {
   beginSliced?(hurry: () => void): SlicedTransaction | undefined;
   /** A part of a transaction (a savepoint). It is undone when `work` answers `keep: false` or throws. */
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T;
-  /** As `attempt`, for a part that spans slices. Answers how to end it. */
+  /** As `attempt`, for a part that spans slices. Returns a function that ends it. */
   savepoint?(): (keep: boolean) => void;
   /** If `work` returns true, `Disk.transact` needs no flush for its writes: they may be lost until the next flush. */
   withoutFlush(work: () => boolean): void;

@@ -75,7 +75,7 @@ export class Broadcasts {
   take(bytesMax: number, limit: number, into: MemberUpdate[] = []): MemberUpdate[] {
     if (this.#byId.size === 0) return into;
     let bytesLeft = bytesMax;
-    // Updates that do not fit are passed over for smaller ones behind them, but not all of a long queue.
+    // Updates that do not fit are skipped for smaller ones behind them, but not all of a long queue.
     let passedOver = 0;
     const taken: Broadcast[] = [];
     for (const tier of this.#tiers) {

@@ -98,7 +98,7 @@ export class CoordinateClient {
     this.#latest.delete(id);
   }
 
-  /** Takes a round trip to a member whose coordinate is `other`. Answers false when either is impossible. */
+  /** Takes a round trip to a member whose coordinate is `other`. Returns false when either is impossible. */
   measured(id: string, other: Coordinate, rttSeconds: number): boolean {
     if (!isCoordinate(other) || !(rttSeconds >= 0 && rttSeconds <= rttSecondsMax)) return false;
     const rtt = Math.max(zero, this.#filtered(id, rttSeconds));

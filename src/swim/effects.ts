@@ -53,7 +53,7 @@ export type SwimEffect =
     }
   | { readonly kind: 'left'; readonly token: number }
   /**
-   * Another gateway refused this one as a member. `final`: this gateway has left the pool for good, because another
+   * Another gateway refused this one as a member. `final`: this gateway has left the pool permanently, because another
    * gateway in it has the same name or id.
    */
   | {

@@ -17,7 +17,7 @@ export function overrides(
 }
 
 /**
- * Answers `current` itself when the update changes nothing, undefined for an update without facts of an unknown member.
+ * Returns `current` itself when the update changes nothing, undefined for an update without facts of an unknown member.
  */
 export function mergeMember(current: Member | undefined, update: MemberUpdate): Member | undefined {
   const { state } = update;

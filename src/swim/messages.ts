@@ -69,7 +69,7 @@ export type SwimMessage =
       readonly coordinate: Coordinate | null;
       readonly updates: readonly MemberUpdate[];
     }
-  /** `relayed`: passed on by a member that was asked to ping; `sender` is the member that was pinged. */
+  /** `relayed`: forwarded by a member that was asked to ping; `sender` is the member that was pinged. */
   | {
       readonly kind: 'ack';
       readonly seq: number;

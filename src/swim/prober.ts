@@ -356,7 +356,7 @@ export class Prober {
     core.timers.at(core.nowMs + nackAfterMs, () => {
       if (!this.#relays.has(own)) return;
       core.send(from, 'packet', { kind: 'nack', seq, sender: core.selfId });
-      // An answer that comes later is still passed on.
+      // An answer that comes later is still forwarded.
       core.timers.at(core.nowMs + nackAfterMs, () => this.#relays.delete(own));
     });
     this.ping(own, target, endpoint, 'packet');

@@ -35,7 +35,7 @@ export function raiseSuspicion(
   };
 }
 
-/** Adds a confirmation. Answers whether it counts, and should be spread. */
+/** Adds a confirmation. Returns whether it counts, and should be spread. */
 export function confirmSuspicion(suspicion: Suspicion, accuser: string): boolean {
   const { accusers, confirmationsWanted } = suspicion;
   if (accusers.includes(accuser) || accusers.length > confirmationsWanted) return false;

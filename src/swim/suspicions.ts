@@ -41,7 +41,7 @@ export class Suspicions {
     this.#arm(id, suspect, nowMs);
   }
 
-  /** Adds a confirmation. Answers whether it counts, and should be spread. */
+  /** Adds a confirmation. Returns whether it counts, and should be spread. */
   confirm(id: string, accuser: string, nowMs: number): boolean {
     const suspect = this.#suspects.get(id);
     if (suspect === undefined || !confirmSuspicion(suspect.suspicion, accuser)) return false;

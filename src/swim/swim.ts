@@ -121,7 +121,7 @@ export class Swim {
     } else this.#scheduler.join(endpoints, token);
   }
 
-  /** Leaves the pool for good. Answered by a `left` with this token. */
+  /** Leaves the pool permanently. Answered by a `left` with this token. */
   leave(token: number, nowMs: number): void {
     this.#advance(nowMs);
     this.#leave(token);

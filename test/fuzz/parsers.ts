@@ -16,7 +16,7 @@ import { readQuery } from '../../compat/dns/dns-message.ts';
 import { checkServiceNodeShape } from '../../compat/filter/endpoint-shapes.ts';
 import { compileFilter } from '../../compat/filter/filter.ts';
 import { compileGoRegexp } from '../../compat/filter/go-regexp.ts';
-import { mendedRequest } from '../../compat/http/listeners/lenient-request.ts';
+import { repairedRequest } from '../../compat/http/listeners/lenient-request.ts';
 import { applyDifference } from '../../compat/http/multiplex/difference.ts';
 import { MultiplexServer } from '../../compat/http/multiplex/server.ts';
 import { parsePlainHead } from '../../compat/http/plain/plain-request.ts';
@@ -234,7 +234,7 @@ function readHead(input: Buffer): Outcome {
   const text = input.toString('latin1');
   const end = text.indexOf('\r\n\r\n');
   const head = end <= 8 * KiB ? parsePlainHead(text.slice(0, Math.max(0, end))) : undefined;
-  mendedRequest(
+  repairedRequest(
     Object.assign(new Error(), { code: 'HPE_LF_EXPECTED', rawPacket: input.subarray(0, 64 * KiB) }),
   );
   const [, target = ''] = text.split(' ', 2);

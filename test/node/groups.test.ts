@@ -72,11 +72,8 @@ describe('a group', () => {
     standby.pausedUntilMs = quiet.fleet.nowMs + 100;
     await quiet.do(leader, put('k', 'new'));
     expect(textAt(standby, 'k')).toBeUndefined();
-    const read = must(standby.process.port.catchUp(scopes)).then((isCurrent) => [
-      isCurrent,
-      textAt(standby, 'k'),
-    ]);
-    expect(await quiet.result(read)).toEqual([true, 'new']);
+    const read = must(standby.process.port.catchUp(scopes)).then((result) => [result, textAt(standby, 'k')]);
+    expect(await quiet.result(read)).toEqual(['all-confirmed', 'new']);
     expect(leader.process.port.catchUp(scopes)).toBeUndefined();
   });
 
@@ -120,7 +117,7 @@ describe('a group', () => {
     await quiet.do(leader, put('k', 'new'));
     for (const other of [leader, must(standbys[1])]) other.pausedUntilMs = quiet.fleet.nowMs + 3500;
     const read = standby.process.port.catchUp([{ kind: 'key', key: 'k' }]);
-    expect([await quiet.result(read), textAt(standby, 'k')]).toEqual([true, 'new']);
+    expect([await quiet.result(read), textAt(standby, 'k')]).toEqual(['all-confirmed', 'new']);
   });
 
   it('is named in the refusal of a write, as is a gateway', async () => {

@@ -94,7 +94,7 @@ export class Migration {
     }
   }
 
-  /** An operator's order at the owner of the zone. Gates are passed over: they are no part of the protocol. */
+  /** An operator's order at the owner of the zone. Gates are skipped: they are no part of the protocol. */
   async cutOver(prefix: string, name: string, without: readonly string[]): Promise<void> {
     const result = await this.of(name).coordinator.step({
       kind: 'kv',
@@ -153,7 +153,7 @@ export class Migration {
     const replication = {
       compareNow: (_of: string, prefix: string) => compare(gateway, proxy, prefix),
     } as unknown as ReplicationControl;
-    // Copying back begins after the cutover: a scenario ends before.
+    // Reverse replication begins after the cutover: a scenario ends before.
     const reverse = {
       state: () => undefined,
       untilKept: () => Promise.resolve(true),

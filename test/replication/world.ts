@@ -183,7 +183,7 @@ export class World {
     return machine;
   }
 
-  /** Removes a machine for good, from the others' membership as well. */
+  /** Removes a machine permanently, from the others' membership as well. */
   forget(machine: Machine): void {
     machine.up = false;
     this.machines.splice(this.machines.indexOf(machine), 1);

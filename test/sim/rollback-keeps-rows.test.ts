@@ -58,7 +58,7 @@ describe.each([
 ])('after a rollback, if the copier %s (group of %i)', (copier, groupSize) => {
   const repairMs = copier === 'changes' ? 30_000 : 8000;
 
-  test('unchanged keys are not stored again, and older relays do not replace them for good', async () => {
+  test('unchanged keys are not stored again, and older relays do not replace them permanently', async () => {
     const keys = Array.from('abcdefghijkl', (folder) => `${prefix}kept/${folder}/key`);
     const [overwritten, recreated] = [must(keys[0]), must(keys[1])];
     await play(async (scene) => {
@@ -81,7 +81,7 @@ describe.each([
     }, groupSize);
   });
 
-  test('unchanged instances are not stored again, and older relays do not replace them for good', async () => {
+  test('unchanged instances are not stored again, and older relays do not replace them permanently', async () => {
     const names = ['overwritten', 'recreated'];
     const script = async (scene: Scene): Promise<void> => {
       const { fleet, other, pass } = scene;

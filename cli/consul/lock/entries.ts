@@ -16,7 +16,7 @@ export interface Asked {
   readonly signal?: AbortSignal;
 }
 
-/** Reads a key, or all below a prefix, from whoever decides it. */
+/** Reads a key, or all below a prefix, from whoever owns it. */
 export async function readEntries(api: Api, key: string, asked: Asked = {}): Promise<Found> {
   const { status, headers, body } = await api.ask('GET', keyPath(key), {
     query: {

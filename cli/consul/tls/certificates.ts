@@ -111,7 +111,7 @@ function newKeys(): Promise<webcrypto.CryptoKeyPair> {
   return webcrypto.subtle.generateKey(curve, true, ['sign', 'verify']);
 }
 
-/** Positive, as RFC 5280 wants it. */
+/** Positive, as RFC 5280 requires it. */
 function newSerialNumber(): string {
   const bytes = randomBytes(16);
   bytes.writeUInt8((bytes.readUInt8(0) & 0x7f) | 0x40, 0);

@@ -31,7 +31,7 @@ export interface ImportState {
   directChanges?: readonly string[];
 }
 
-/** `grapevine migrate acl`: the last step of a move, after which the fleet's own access control lists count. */
+/** `grapevine migrate acl`: the last step of a migration, after which the fleet's own access control lists count. */
 export async function aclCommand(
   flags: AclFlags,
   host: Host,

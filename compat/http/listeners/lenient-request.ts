@@ -15,7 +15,7 @@ const firstLine = /^([A-Z]+) ([^ \r\n]+) (HTTP\/1\.[01])\r?\n/;
  * The request with which the packet begins, as the parser takes it, with what came after it in the same packet. Undefined
  * where the parser stopped elsewhere or for another mistake, and where the whole head is not in the packet.
  */
-export function mendedRequest({ code = '', rawPacket, bytesParsed = 0 }: ClientError): Buffer | undefined {
+export function repairedRequest({ code = '', rawPacket, bytesParsed = 0 }: ClientError): Buffer | undefined {
   if (rawPacket === undefined || !mendable.test(code)) return undefined;
   const packet = rawPacket.toString('latin1');
   const first = firstLine.exec(packet);
@@ -41,7 +41,7 @@ function escaped(byte: string): string {
 }
 
 /** Has the server go on with a connection after an error, beginning with `request`. */
-export function serveMended(server: Server, socket: Socket, request: Buffer): void {
+export function serveRepaired(server: Server, socket: Socket, request: Buffer): void {
   // Those of the parser that stopped.
   for (const event of ['data', 'end']) socket.removeAllListeners(event);
   const input = new PassThrough();

@@ -21,7 +21,7 @@ import type { LoopStalls } from '../../../src/runtime/loop-stalls.ts';
 import { DirectRequest } from '../request/direct-request.ts';
 import type { Dispatcher, Endpoint } from '../dispatcher.ts';
 import { ConnectionLimit } from './connection-limit.ts';
-import { mendedRequest, serveMended } from './lenient-request.ts';
+import { repairedRequest, serveRepaired } from './lenient-request.ts';
 import { PlainConnections, type PlainRouter } from '../plain/plain-connection.ts';
 import { logRequest, type RequestLog, type RequestTimes, timeRequest } from '../records/request-log.ts';
 import { ownApiPrefix } from '../router.ts';
@@ -237,12 +237,12 @@ export class HttpServer {
     // Node's server ends a connection as soon as the client ends its side. This switch is the only way to answer first.
     Object.assign(server, { httpAllowHalfOpen: true });
     server.on('clientError', (error: ClientError, socket: Socket) => {
-      // Where Node has read no request on the connection yet, a packet cannot begin in the body of one. What was mended comes
+      // Where Node has read no request on the connection yet, a packet cannot begin in the body of one. What was repaired comes
       // as a stream of another kind: if it cannot be read either, it is refused.
       const isMendable = socket instanceof Socket && socket.writable && !this.#pipelines.has(socket);
-      const mended = isMendable ? mendedRequest(error) : undefined;
-      if (mended === undefined) this.#onClientError(error, socket);
-      else serveMended(server, socket, mended);
+      const repaired = isMendable ? repairedRequest(error) : undefined;
+      if (repaired === undefined) this.#onClientError(error, socket);
+      else serveRepaired(server, socket, repaired);
     });
   }
 
@@ -425,7 +425,7 @@ export class HttpServer {
       socket.write(clientErrorAnswer(error));
       this.#options.dispatcher.countRefusal('400', socket.remoteAddress ?? '');
     }
-    // A connection that was mended before is a stream of another kind.
+    // A connection that was repaired before is a stream of another kind.
     if (socket instanceof Socket) socket.destroySoon();
     else (socket as Duplex).end();
   }
@@ -455,7 +455,7 @@ export class HttpServer {
    */
   #watchSenders(): void {
     for (const socket of this.#served) {
-      // A connection that was mended is a stream of another kind, and has its socket in this set too.
+      // A connection that was repaired is a stream of another kind, and has its socket in this set too.
       const isWatched = !(socket instanceof Socket) || (socket.timeout ?? 0) > 0;
       if (socket.writableLength > 0 && !isWatched) socket.setTimeout(this.#timeouts.stalledMs);
     }

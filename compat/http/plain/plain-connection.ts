@@ -61,7 +61,7 @@ const noBody = Buffer.alloc(0);
 const headEnd = Buffer.from('\r\n\r\n');
 
 /**
- * Answers plain requests straight from the socket, without Node's HTTP parser and its streams, which take most of the time of a
+ * Serves plain requests straight from the socket, without Node's HTTP parser and its streams, which take most of the time of a
  * short request. The first thing on the connection that is not surely plain, and in one piece, goes to Node's server with all
  * that follows: so nothing is refused here, or read otherwise than Node reads it.
  */

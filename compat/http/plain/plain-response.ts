@@ -14,7 +14,7 @@ export interface AnswerBytes {
 
 /** The connection, as a response sees it. */
 export interface AnswerSink {
-  /** Answers false if the client is gone. */
+  /** Returns false if the client is gone. */
   send(answer: AnswerBytes): boolean;
   destroy(): void;
 }

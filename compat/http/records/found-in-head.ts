@@ -9,7 +9,7 @@ export function readHeadOf(headers: readonly string[]): ReadHead {
   let isFiltered: boolean | undefined;
   for (let at = 0; at < headers.length; at += 2) {
     const value = headers[at + 1] ?? '';
-    // Go and the gateways each spell these names in one way, and proxies pass them on or write them in lower case.
+    // Go and the gateways each spell these names in one way, and proxies forward them or write them in lower case.
     switch (headers[at] ?? '') {
       case 'X-Consul-Index':
       case 'x-consul-index':

@@ -28,7 +28,7 @@ export interface KeptBody {
   readonly stored?: StoredBody;
 }
 
-/** Reads a body to its end. Answers why there is no room for it, and rejects if reading it fails. */
+/** Reads a body to its end. Returns why there is no room for it, and rejects if reading it fails. */
 export type KeepBody = (chunks: AsyncIterable<Uint8Array>) => Promise<Result<KeptBody, string>>;
 
 /** What all readers of files together hold in memory, in bytes: thousands of clients may be slow at the same time. */

@@ -128,12 +128,12 @@ function sendStored(
   void form.then((body) => pace.run(streamBytes, () => sendAs(body)));
 }
 
-/** Sends an answer of the source Consul with its own status and headers only. */
+/** Sends an answer of Consul with its own status and headers only. */
 export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
   countReply(res, passed.status, body);
   res.onReply?.(passed.headers, body instanceof Uint8Array ? body : undefined);
-  // Blocking queries that share one at the source get the same bytes.
+  // Blocking queries that share one at Consul get the same bytes.
   if (body instanceof Uint8Array) paceOf(body).run(body.length, () => sendProxied(res, passed));
   else sendProxied(res, passed);
 }

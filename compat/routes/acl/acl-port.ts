@@ -9,7 +9,7 @@ import type { ApiRequest, Reply } from '../../wire/http.ts';
 
 /** The fleet's own access control lists, for the endpoints that show and change them. */
 export interface AclPort {
-  /** Whether they are in force: `acl.enabled`, and no source Consul's ACLs count. */
+  /** Whether they are in force: `acl.enabled`, and Consul's ACLs do not count. */
   readonly isOn: boolean;
   readonly defaultPolicy: DefaultPolicy;
   readonly downPolicy: DownPolicy;

@@ -148,7 +148,7 @@ export function tokenListing(
   return { kind: 'read', key: `acl-${pretty ? 'p' : ''}:${key}`, scope: rootZone, evaluate };
 }
 
-/** The zone whose owner decides access control lists. */
+/** The zone whose owner writes the access control lists. */
 export const rootZone = { kind: 'key', key: '' } as const;
 
 /** How one thing is looked up and shown. */

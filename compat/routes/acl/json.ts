@@ -17,7 +17,7 @@ export function shownSecret(view: ReadView, stored: string): string {
   return unseal(view, stored) ?? hiddenSecret;
 }
 
-/** A token; the links to what does not exist are left out. `showsSecret`: to its holder, and with the right to change ACLs. */
+/** A token; the links to what does not exist are left out. `showsSecret`: to its holder, and with the permission to change ACLs. */
 export function tokenJson(
   view: ReadView,
   { row, value }: AclEntry<'token'>,

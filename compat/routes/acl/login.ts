@@ -118,7 +118,7 @@ function lifeOf(
   return { createTime, expirationTime: goTimeMs(expiresMs), expiresMs };
 }
 
-/** Undefined: nothing is bound. Roles and policies that do not exist are passed over. */
+/** Undefined: nothing is bound. Roles and policies that do not exist are skipped. */
 function grantsOf(
   view: ReadView,
   bound: readonly Bound[],

@@ -67,7 +67,7 @@ async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: Ac
   return (await refusedWrite(acl, part)) ?? json({});
 }
 
-/** Why the source's lists must count on. */
+/** Why Consul's lists must count on. */
 function notYet({ view }: RouteContext, acl: AclPort): string | undefined {
   if (acl.isOn) return 'this fleet has access control lists of its own already';
   const undecided = clientRules(phaseRules(view)).find(({ phase }) => authorityOf(phase) === 'source');

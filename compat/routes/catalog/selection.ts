@@ -95,7 +95,7 @@ export function matchesTags(selection: Selection, tags: readonly string[]): bool
   return selection.tags.every((tag) => present.has(tag));
 }
 
-/** Answers whether a node has the selected metadata, and makes the read depend on it. */
+/** Returns whether a node has the selected metadata, and makes the read depend on it. */
 export function nodeMatcher(
   view: RowView,
   dependencies: Dependencies,

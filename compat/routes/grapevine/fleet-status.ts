@@ -157,7 +157,7 @@ function whyRoute({ rest: key, query, caller }: ApiRequest, context: RouteContex
     Zone: zone === undefined ? null : zoneRow(zone),
     /** The phase of its migration; '' where none is about it. */
     Phase: rule?.phase ?? '',
-    /** The Consul that is migrated decides the key, not the owner of its zone. */
+    /** The Consul that is migrated owns the key, not the owner of its zone. */
     DecidedBySource: rule !== undefined && authorityOf(rule.phase) === 'source',
     KnownLeader: knownLeader,
     LastContactMs: lastContactMs,

@@ -31,7 +31,7 @@ import { denied, needsOperator, readsEverything } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 // Grapevine's own endpoints for `grapevine migrate`: read what is stored here, and apply batches of what a source
-// Consul decided.
+// Consul wrote.
 
 const recordsMax = 1024;
 const bodyBytesMax = 8 * 1024 * 1024;
@@ -104,7 +104,7 @@ function lacksOnPage(caller: Caller, kind: MirrorKindName): Reply {
   return denied(caller, kind === 'kv' ? 'key' : kind === 'node' ? 'node' : 'service', 'read', '');
 }
 
-/** Node names of all gateways and light agents of this fleet. Nothing is copied from the source for these nodes. */
+/** Node names of all gateways and light agents of this fleet. Nothing is copied from Consul for these nodes. */
 function gatewayNodes({ gateway, agent, lightAgents }: RouteContext): readonly string[] {
   const others = [...agent.cluster.members(false), ...(lightAgents?.members() ?? [])].map(({ name }) => name);
   return [...new Set([gateway.nodeName, ...others])].toSorted(compareUtf8);

@@ -44,7 +44,7 @@ const own: Readonly<Record<string, readonly Json[]>> = {
   ],
 };
 
-/** Answers that are no JSON. */
+/** Responses that are no JSON. */
 const otherTypes: Readonly<Record<string, string>> = {
   '/v1/agent/monitor': 'text/plain',
   '/v1/snapshot': 'application/x-gzip',

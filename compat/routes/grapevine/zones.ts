@@ -255,7 +255,7 @@ function lacksForConflicts(
   }
 }
 
-/** Answers with the outcome for each conflict. */
+/** Responds with the outcome for each conflict. */
 function conflictOrder(
   request: ApiRequest,
   fleet: FleetPort,

@@ -5,7 +5,7 @@ import { isTemplate } from '../../prepared-query/template.ts';
 import type { Reply } from '../../wire/http.ts';
 import { lacks, type Visible } from '../../acl/rights.ts';
 
-/** Whether rights on names apply. A query with neither a name nor a template is known by its id alone. */
+/** Whether permissions on names apply. A query with neither a name nor a template is known by its id alone. */
 function isNamed(query: PreparedQueryValue): boolean {
   return query.name !== '' || isTemplate(query);
 }

@@ -23,7 +23,7 @@ import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
 import { onceFound } from './once-found.ts';
 
-/** The node by which rights on a session go: of one that came from the source of a migration, its node there. */
+/** The node by which permissions on a session go: of one that came from Consul, its node there. */
 function nodeOfRights(row: ScannedRow): string {
   const { sourceNode, node } = sessionValue(row);
   return sourceNode ?? node;

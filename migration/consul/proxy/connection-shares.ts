@@ -66,7 +66,7 @@ export class ConnectionShares {
     return Math.max(connections, Math.min(connectionsMax, share));
   }
 
-  /** For clients' other requests, if so many want a connection. */
+  /** For clients' other requests, if so many need a connection. */
   forRequests(wanted: number): number {
     const { requests, mayAddConnections } = this.#options;
     if (wanted < requestsMin / 2) return requests;

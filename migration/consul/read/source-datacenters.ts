@@ -38,7 +38,7 @@ export class SourceDatacenters {
   /** When the last reading failed, if it took longer than `firstMsMax`. For `keptMs`, nobody waits for another one. */
   #silentMs = -Infinity;
 
-  /** `mayBeOff`: whether the migration is so far that Consul may be off for good. */
+  /** `mayBeOff`: whether the migration is so far that Consul may be off permanently. */
   constructor(gateway: Gateway, consul: Consul, mayBeOff: () => boolean) {
     this.#gateway = gateway;
     this.#consul = consul;

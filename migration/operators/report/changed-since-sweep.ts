@@ -15,7 +15,7 @@ import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 export interface ChangedContext {
   readonly view: ReadView;
   readonly zones: () => Zones;
-  /** The rule that decides a key. */
+  /** The rule that covers a key. */
   readonly ruleOf: (key: string) => PhaseRule | undefined;
   readonly monoMs: () => number;
 }
@@ -93,7 +93,7 @@ export class ChangedSinceSweep {
     yield* forEach(rowsInPages(view, kind, rule.prefix, end), (row) => {
       if (kind === Kind.kv) {
         const own = ruleOf(row.key);
-        // A rule with a longer prefix decides the key.
+        // A rule with a longer prefix covers the key.
         if (own?.of !== rule.of || own.prefix !== rule.prefix || isGatewayKey(row.key)) return;
       }
       if (hasChangedSince(zones(), row, sweep)) count += 1;

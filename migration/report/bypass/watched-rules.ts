@@ -75,7 +75,7 @@ export class WatchedRules {
     }
   }
 
-  /** Waits until all gateways act on the rule's step, and then takes Consul's index. */
+  /** Waits until all gateways have applied the rule's step, and then takes Consul's index. */
   async #findIndex(name: string, { of, prefix, step }: PhaseRule): Promise<void> {
     const { gateway } = this.#context;
     const { signal } = this.#stopping;

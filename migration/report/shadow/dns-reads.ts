@@ -15,7 +15,7 @@ const endpoints = { service: 'health-service', node: 'catalog-node' } as const;
 const namesPerTickMax = 10;
 
 /**
- * Has the look-ups of DNS compared. Answers are shuffled and cut short, so two correct ones differ. What is compared is the read
+ * Has the look-ups of DNS compared. Responses are shuffled and cut short, so two correct ones differ. What is compared is the read
  * of the catalog from which an answer is made, with the DNS token.
  */
 export class DnsReads {

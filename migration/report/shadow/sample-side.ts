@@ -14,7 +14,7 @@ export function sampleSide(redactor: Redactor, answer: NormalizedAnswer, entryId
     length: entry.length,
     hmac: redactor.hmac(`value\n${entry.content}`),
     index: entry.version ?? index,
-    // Answers that show no flags show no lock either: values alone, names, the catalog.
+    // Responses that show no flags show no lock either: values alone, names, the catalog.
     ...(entry.flags === '' ? {} : { flags: entry.flags, held: entry.session !== '' }),
     ...(redactor.mode === 'revealed' ? { text: entry.content.slice(0, textLengthMax) } : {}),
   };

@@ -119,7 +119,7 @@ export async function checkUnitForFinish(): Promise<readonly Finding[]> {
   return checked.ok ? [] : [blocks(checked.error)];
 }
 
-/** Stops the Consul behind a gateway for good. @throws StartupError */
+/** Stops the Consul behind a gateway permanently. @throws StartupError */
 export async function stopConsul(): Promise<void> {
   const ran = await inUnit('stop_consul');
   if (!ran.ok)

@@ -119,7 +119,7 @@ export class Connection {
   }
 
   /**
-   * Sends messages of the queue, beginning at index `from`, as one frame. Answers how many. None may be larger than
+   * Sends messages of the queue, beginning at index `from`, as one frame. Returns how many. None may be larger than
    * `frameBytesMax`.
    */
   write(queue: readonly Uint8Array[], from: number): number {

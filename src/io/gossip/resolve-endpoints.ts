@@ -3,7 +3,7 @@ import { err, ok, type Result } from '../../kernel/result.ts';
 import { sameEndpoint, type Endpoint } from '../../wire/endpoint.ts';
 import { addressesOf } from '../host/lookup.ts';
 
-/** Answers all addresses of a name, best first. Rejects, or answers none, when it has none. */
+/** Returns all addresses of a name, best first. Rejects, or answers none, when it has none. */
 export type ResolveHost = (host: string) => Promise<readonly string[]>;
 
 export interface ResolveOptions {
@@ -110,7 +110,7 @@ function shortForm(address: string): string {
   return mapped?.[1] ?? short;
 }
 
-/** Answers undefined when the promise takes longer; its later result is ignored. */
+/** Returns undefined when the promise takes longer; its later result is ignored. */
 async function within<T>(promise: Promise<T>, waitMsMax: number): Promise<T | undefined> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<undefined>((resolve) => {

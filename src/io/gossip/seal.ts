@@ -76,7 +76,7 @@ export class Sealer {
     this.#cluster = cluster;
   }
 
-  /** Answers the parts of one envelope, in order. */
+  /** Returns the parts of one envelope, in order. */
   seal(messages: readonly Uint8Array[], flags = 0): readonly Buffer[] {
     this.#counter++;
     const body = packBody(messages);

@@ -71,7 +71,7 @@ interface Doomed {
 const doomed = 'SELECT id, bytes, stored_ms AS storedMs FROM changes';
 
 /**
- * The changes of keys that one server has seen. They have a database of their own, so no archive contains them, and a
+ * The changes of keys that one server has seen. They have a database of their own, so no snapshot contains them, and a
  * fault of this file fails no write. Each row has the values before and after, and needs no other row.
  */
 export class HistoryFile {

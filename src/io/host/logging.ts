@@ -100,7 +100,7 @@ export class Logging {
     this.#adjust();
   }
 
-  /** Calls `line` with each further line of at least this level. Answers how to unsubscribe. */
+  /** Calls `line` with each further line of at least this level. Returns a function that unsubscribes. */
   subscribe(level: LogLevel, line: (line: LogLine) => void): () => void {
     const subscriber = { level, line };
     this.#subscribers.add(subscriber);

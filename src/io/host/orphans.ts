@@ -9,7 +9,7 @@ const doNotWait = 1;
 /**
  * Collects dead processes that others started and left behind, as process 1 of a container must: each counts against the
  * container's limit. Node collects only its own, and must do that itself, so a dead process is left to it for one round.
- * Answers how to stop; `onProblem` learns why nothing can be collected.
+ * Returns a function that stops it; `onProblem` learns why nothing can be collected.
  */
 export function collectOrphans(onProblem: (why: string) => void): () => void {
   let seen: ReadonlySet<number> = new Set();

@@ -7,7 +7,7 @@ const dontWaitNorSignal = 0x4040;
 
 /**
  * Sends one datagram to a socket in the file system, or to an abstract one, whose path begins with `@`. It does not wait
- * for the receiver. Answers the system's error number; 0: sent.
+ * for the receiver. Returns the system's error number; 0: sent.
  */
 export type SendToPath = (path: string, message: string) => number;
 

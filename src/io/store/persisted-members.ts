@@ -97,7 +97,7 @@ export function rememberLeaving(store: Store, left: boolean): void {
   store.setMeta('left', left ? '1' : '0');
 }
 
-/** Answers a function that stores changes of members. It has to be called inside a transaction. */
+/** Returns a function that stores changes of members. It has to be called inside a transaction. */
 export function memberKeeper(store: Store, kept: PersistedMembers): (members: PersistMembers) => void {
   const byId = new Map(kept.members.map((member) => [member.facts.id, member]));
   return ({ incarnation: own, put, remove, removed }) => {

@@ -196,7 +196,7 @@ function readOfDeletedTree({ ops }: Txn): TxnOutcome | undefined {
   return opIndex < 0 ? undefined : { kind: 'txn', results: [], errors: [{ opIndex, what }] };
 }
 
-/** Only this server has the archive, so after a failover the restore must be repeated. */
+/** Only this server has the snapshot, so after a failover the restore must be repeated. */
 function restoreJob(command: Restore, ballot: number): Job {
   let current: WriteScope;
   const steps = restoreReplicated(() => current, command);

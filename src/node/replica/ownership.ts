@@ -17,7 +17,7 @@ import { decodeValue, type CheckValue } from '../../state/values.ts';
 import { externalNodes, lends, type Zone } from '../../state/zones/zones.ts';
 import type { Writer } from './writer.ts';
 
-/** Something that a command writes, and the gateway that decides it. */
+/** Something that a command writes, and the gateway that owns it. */
 interface Claim {
   /** Prefix of the zone; for what is in no zone, a name. */
   readonly zone: string;
@@ -170,7 +170,7 @@ function claimsOf(writer: Writer, command: Exclude<Command, Txn>): readonly Clai
       });
       return all.length > 0 ? all : [claimOf(writer, undefined, '')];
     }
-    // Any gateway may relay what Consul decides, once the datacenter is founded.
+    // Any gateway may relay what Consul writes, once the datacenter is founded.
     case 'mirror-apply':
       return zones.get('') === undefined ? [claimOf(writer, undefined, '')] : [];
     // These concern the gateway's own node and its local registers, which no other gateway owns.
@@ -215,7 +215,7 @@ function ruleClaim(writer: Writer, { of, prefix }: Pick<PhaseRule, 'of' | 'prefi
   return owned(claimOf(writer, zone, ruleText(of, prefix)));
 }
 
-/** The owner of the root zone decides the fleet's access control lists. */
+/** The owner of the root zone writes the fleet's access control lists. */
 function aclClaim(writer: Writer): Claim {
   return owned(claimOf(writer, writer.zones.get(''), 'the access control lists'));
 }

@@ -8,7 +8,7 @@
 // Rules:
 // E1. A gateway decides a command only if it owns everything that the command writes, and has the logs of earlier owners.
 // E2. The records of a log entry are applied together, or not at all.
-// E3. A record whose writer had no right to it is not merged, and is not dropped either. It is kept as a conflict or in
+// E3. A record whose writer had no permission for it is not merged, and is not dropped either. It is kept as a conflict or in
 //     quarantine (set-aside-records.ts).
 
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../crdt/log-entry.ts';

@@ -10,7 +10,7 @@ import type {
 } from '../../state/acl/values.ts';
 import { anyText, extended, flag, list, oneOf, type Schema, struct, text, uint } from '../../wire/schema.ts';
 
-// The encoding of commands on access control lists, for the gateway that decides them.
+// The encoding of commands on access control lists, for the gateway that owns them.
 
 const id = text(64);
 const name = text(1024);

@@ -52,7 +52,7 @@ export class Calls {
     return send(to, { kind: 'call', id, from: nodeId, service, body });
   }
 
-  /** Answers a call of another gateway. */
+  /** Responds to a call of another gateway. */
   reply(to: Endpoint, call: Pick<Call, 'id'>, answer: CallResult): void {
     const body = answer.ok ? answer.body : new Uint8Array();
     this.#options.send(to, { kind: 'call-reply', id: call.id, error: answer.ok ? null : answer.error, body });

@@ -8,7 +8,7 @@ import type { Groups } from '../groups/groups.ts';
 import { ownerProblem, type Owner } from '../replica/owner.ts';
 import type { Confirm, ConfirmReply, LogPosition, RpcMessage } from './rpc-messages.ts';
 
-/** A zone that a read spans, with the gateway that decides it. */
+/** A zone that a read spans, with the gateway that owns it. */
 export interface ConfirmedZone {
   readonly prefix: string;
   readonly ownerId: string;

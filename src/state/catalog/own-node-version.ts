@@ -4,7 +4,7 @@ import { ownNodeTerm } from '../kinds.ts';
 // Registers under a gateway's node name have a term above that of every zone (`ownNodeTerm`). During a migration
 // a host may switch between a gateway and a Consul agent of the same name, several times. The present holder of the
 // name must win over the one before, so the timeline of such registers has three parts: a generation that rises with
-// each switch, the source's own timeline, and a code for the writer.
+// each switch, Consul's own timeline, and a code for the writer.
 
 /** Number of source timelines that fit into a generation. */
 const timelinesPerGeneration = 2 ** 20;
@@ -35,7 +35,7 @@ export function isWrittenOverGateway(version: Version): boolean {
 }
 
 /**
- * The source's own timeline of a version that the source decided after a gateway had the name; undefined for other
+ * Consul's own timeline of a version that Consul wrote after a gateway had the name; undefined for other
  * versions.
  */
 export function sourceTimelineOf(version: Version): number | undefined {

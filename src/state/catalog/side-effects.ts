@@ -7,8 +7,8 @@ import { catalogKey, keySeparator } from './key.ts';
 import type { WriteScope } from '../write-scope.ts';
 
 /**
- * Does what a registration here would also do, after a catalog row was written with the version of a source Consul
- * or an archive: keeps indexes from falling and ends sessions.
+ * Does what a registration here would also do, after a catalog row was written with the version of Consul
+ * or a snapshot: keeps indexes from falling and ends sessions.
  */
 export function applyCatalogSideEffects(scope: WriteScope, before: Row | undefined, after: Row): void {
   const [node = '', part = ''] = after.key.split(keySeparator);

@@ -74,7 +74,7 @@ export interface MirrorState {
 }
 
 /**
- * The term of what Consul decides outside of any migration. Owners write with higher terms. In a zone that
+ * The term of what Consul writes outside of any migration. Owners write with higher terms. In a zone that
  * is lent to Consul its records have the zone's term.
  */
 export const defaultSourceTerm = 0;

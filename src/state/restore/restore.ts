@@ -164,7 +164,7 @@ function writeRow(scope: WriteScope, row: Row, counts: Counts): void {
     return;
   }
   counts.written += 1;
-  // A record of a source Consul keeps its version, so that copying continues from there.
+  // A record of Consul keeps its version, so that copying continues from there.
   const mirrored =
     row.term === defaultSourceTerm && (existing === undefined || compareVersions(row, existing) > 0);
   const written = mirrored
@@ -174,7 +174,7 @@ function writeRow(scope: WriteScope, row: Row, counts: Counts): void {
 }
 
 /**
- * An archive from before the fleet had access control lists would take everybody's rights away. And a fleet that has none may
+ * An archive from before the fleet had access control lists would take everybody's permissions away. And a fleet that has none may
  * have gateways that must not get secrets.
  */
 function replacesAcls(view: ReadView, archive: ReadView): boolean {

@@ -105,7 +105,7 @@ export function keepsCheckPassing(session: Row, node: string, name: string): boo
   return value.name === name && nodeOfChecks(value).toLowerCase() === node.toLowerCase();
 }
 
-/** The twin of a source Consul's session is on the node of a gateway, and its checks are on the node that it has at Consul. */
+/** The twin of Consul's session is on the node of a gateway, and its checks are on the node that it has at Consul. */
 function nodeOfChecks({ node, paired, sourceNode }: NamedSession): string {
   return paired === true ? (sourceNode ?? node) : node;
 }
@@ -148,7 +148,7 @@ function destroyDependents(scope: WriteScope, node: string, checkId: string, cre
 }
 
 /**
- * As `invalidateSessionsOfCheck`, for the sessions of a node that was removed from the catalog. The twin of a source Consul's
+ * As `invalidateSessionsOfCheck`, for the sessions of a node that was removed from the catalog. The twin of Consul's
  * session stays: it ends with that one.
  */
 export function invalidateSessionsOfNode(scope: WriteScope, node: string): void {

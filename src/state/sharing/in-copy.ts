@@ -10,7 +10,7 @@ export function isGlobalAcl(key: string, value: Uint8Array): boolean {
   return table === 'policy' || table === 'role' || (table === 'token' && !decodeValue<AclToken>(value).local);
 }
 
-/** Whether a row, which may be an archive's, has its place in a copy. */
+/** Whether a row, which may be a snapshot's, has its place in a copy. */
 export function isInCopy(view: RowView, { kind, key, value }: Pick<Row, 'kind' | 'key' | 'value'>): boolean {
   if (kind === Kind.kv) return followOfKey(view, key) !== undefined;
   return kind === Kind.acl && value !== null && followOfAcls(view) !== undefined && isGlobalAcl(key, value);

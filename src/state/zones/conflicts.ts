@@ -30,7 +30,7 @@ export interface ConflictMark {
   readonly id: number;
 }
 
-/** Removes a conflict from this gateway for good. */
+/** Removes a conflict from this gateway permanently. */
 export interface ConflictDrop {
   readonly kind: 'conflict-drop';
   readonly id: number;

@@ -54,9 +54,8 @@ export interface Writer {
  * - a delegation is valid if it was made under a grant in the chain of its zone, before a takeover ended that grant:
  *   the log entry of the delegation is within the takeover's fence.
  *
- * While a zone is lent (`ZoneValue.lent`), a migration's source decides its keys, and any gateway may log what the
- * source decided, up to the fence of the grant that takes the zone back. A lent zone may change its owner; the
- * grants before and after then count as one.
+ * While a zone is lent (`ZoneValue.lent`), Consul owns its keys, and any gateway may log what Consul wrote, up to the fence of the
+ * grant that takes the zone back. A lent zone may change its owner; the grants before and after then count as one.
  *
  * Different owners never have equal terms (`nextTerm`). So when operators on two sides of a partition both take a
  * zone over, one of the two grants is in force everywhere once both are known, and what was written under the other
@@ -141,13 +140,13 @@ export class Zones {
     return of === 'catalog' ? this.ofExternalNodes() : this.ofKey(prefix);
   }
 
-  /** The term for what a source decides about a register; undefined if the register is not lent to the source. */
+  /** The term for what Consul writes to a register; undefined if the register is not lent to Consul. */
   lentTerm(kind: Kind, key: string): number | undefined {
     const zone = this.ofRegister(kind, key);
     return zone !== undefined && lends(zone.value, kind) ? zone.value.term : undefined;
   }
 
-  /** Whether a register was relayed under this term, and has been lent to the source ever since. */
+  /** Whether a register was relayed under this term, and has been lent to Consul ever since. */
   isLentSince(kind: Kind, key: string, term: number): boolean {
     const first = this.ofRegister(kind, key)?.chain.find(
       (grant) => grant.term === term || !lends(grant, kind),
@@ -203,7 +202,7 @@ export class Zones {
 
   /** Judges a record that another gateway logged. */
   judge(kind: number, key: string, term: number, writer: Writer): WriterStanding {
-    // Term 0 is a source Consul's word outside of any migration. Consul is its one writer, so any gateway may log
+    // Term 0 is Consul's word outside of any migration. Consul is its one writer, so any gateway may log
     // it.
     if (!isInZone(kind) || term === 0) return legitimate;
     // Which gateway owns a node is known only from the node's own register. Until that has arrived, the later

@@ -131,11 +131,11 @@ describe('the gates about Consul itself', () => {
   });
 });
 
-describe('the gates of the way back', () => {
+describe('the gates of the rollback', () => {
   const back = { from: 'cutover', to: 'local-reads' } as const;
   const reverse = { pending: 0, lagMs: 0, quarantined: 0, lost: false, problem: undefined };
 
-  test('are green if copying back works and no client wrote past the gateways', () => {
+  test('are green if reverse replication works and no client wrote directly at Consul', () => {
     expect(red({ ...back, reverse })).toEqual([]);
     expect(red({ ...back, reverse: { ...reverse, lost: true } })).toEqual(['way-back']);
     expect(red({ ...back, reverse: { ...reverse, quarantined: 3 } })).toEqual([

@@ -99,7 +99,7 @@ describeRealConsul('a plan of a migration', () => {
     expect(JSON.stringify(redacted)).toContain('grapevine migrate finish');
   });
 
-  test('says which rights the way back of keys and of the catalog lacks', async () => {
+  test('says which rights the rollback of keys and of the catalog lacks', async () => {
     const rules = ((await plan()).needs ?? []).map(({ what }) => what).join('\n');
     expect(rules).toContain('service_prefix "" { policy = "write" }');
     expect(rules).not.toContain('node_prefix');

@@ -121,7 +121,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
   );
 
   test(
-    'pause copying, find what it misses with verify, and mend that with repair',
+    'pause copying, find what it misses with verify, and fix that with repair',
     async () => {
       if ((await rule('app/')).phase !== 'mirror') await step('app/', 'mirror');
       await there.putKey('app/some/changed', 'before');
@@ -180,7 +180,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
   );
 
   test(
-    'make steps again once a gateway that is gone for good was removed',
+    'make steps again once a gateway that is gone permanently was removed',
     async () => {
       await g3.kill();
       await untilStatus(g1, g3, memberStatus.failed);

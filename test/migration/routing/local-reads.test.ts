@@ -149,8 +149,8 @@ describe('keys in local-reads', () => {
 
   test('a default read is served by Consul if its standby learns of a rollback from the leader', async () => {
     phases.set(ruleOf('kv', '', 'cutover'));
-    const catchUp = (): Promise<boolean> =>
-      Promise.resolve().then(() => (phases.set(ruleOf('kv', '', 'local-reads')), true));
+    const catchUp = (): Promise<string> =>
+      Promise.resolve().then(() => (phases.set(ruleOf('kv', '', 'local-reads')), 'all-confirmed'));
     Object.assign(migrating.http.fleet, { catchUp });
     expect(await read()).toBe('consul');
   });

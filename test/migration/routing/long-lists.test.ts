@@ -65,7 +65,7 @@ test.each([
 
 const withoutEnd = JSON.stringify(keys.map((Key) => ({ Key, Value: 'x'.repeat(1000) }))).slice(0, -1);
 
-test('an answer of the source that is no list is passed on as it came', async () => {
+test('an answer of the source that is no list is forwarded as it came', async () => {
   const { untilEmpty } = storeWith(1_500_000);
   source.bend = () => ({ status: 200, body: withoutEnd });
   expect((await migrating.http.request(all)).text === withoutEnd).toBe(true);

@@ -65,7 +65,7 @@ test('the rule with the longest prefix routes a key, and a list over several rul
   expect(routingBelow(part, '')).toMatchObject({ reader: undefined, authority: undefined });
 });
 
-test('endpoints of the agent and of the fleet are never passed on', () => {
+test('endpoints of the agent and of the fleet are never forwarded', () => {
   for (const route of routeTable) {
     const own =
       /^\/v1\/(agent|grapevine)\//.test(route.path) || route.path.startsWith('/v1/operator/keyring');

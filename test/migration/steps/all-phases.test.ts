@@ -172,7 +172,7 @@ describeRealConsul('a prefix of a live Consul', () => {
   );
 
   test(
-    'is moved over under live writes, without one lost, and its way back is walked as well',
+    'is moved over under live writes, without one lost, and its rollback is walked as well',
     async () => {
       writers = new Writers(fleet.gateways, 'app/');
       await walkTo('mirror');

@@ -139,7 +139,7 @@ export class FleetModel {
     const key = this.#any(keys);
     const value = this.#options.chance() < 0.4 ? null : ++this.#value;
     if (gateway.phase === 'cutover') {
-      // The owner decides: a gateway that has not heard of the way back is refused.
+      // The owner decides: a gateway that has not heard of the rollback is refused.
       if (this.#owner.phase !== 'cutover') return;
       const stamp = (this.#owner.state.get(key)?.stamp ?? 0) + 1;
       this.#append(this.#owner, { key, value, stamp, term: this.#owner.term });

@@ -59,7 +59,7 @@ export class MigrationClients {
     );
   }
 
-  /** A key that is written past the gateways, too. */
+  /** A key that is written directly at Consul, too. */
   keyPast(prefix: string, rng: Rng): string {
     return `${prefix}by/${rng.below(keysPerSort)}`;
   }

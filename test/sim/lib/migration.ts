@@ -244,7 +244,7 @@ export class Migration {
       const ofLock = this.leaders.difference(gateway, prefix);
       if (ofLock !== undefined) return ofLock;
       for (const key of this.clients.keysOf(prefix)) {
-        // Whoever wrote there past the gateways after a cutover has made it contested.
+        // Whoever wrote directly at Consul after a cutover has made it contested.
         if (authorityOf(phase) === 'here' && key.startsWith(`${prefix}by/`)) continue;
         const { value } = readReplica(gateway, key);
         const there = this.source.get(key);
@@ -342,7 +342,7 @@ export class Migration {
     });
   }
 
-  /** Somebody writes at the source past the gateways: as is usual up to a cutover, and now and then after it. */
+  /** Somebody writes directly at Consul: as is usual up to a cutover, and now and then after it. */
   #writePast(rng: Rng): void {
     const prefix = rng.pick(this.prefixes);
     const isClosed = this.#fleet.up.some((gateway) => authorityOf(this.phaseOf(gateway, prefix)) === 'here');
@@ -360,7 +360,7 @@ export class Migration {
     const before = this.ruleOf(witness, prefix);
     this.#fleet.queue.after(rng.range(0, lateMsMax), () => {
       const gateway = rng.pick(this.#fleet.gateways);
-      // A relay from before a cutover that comes after the way back counts again, and shows until the source is compared.
+      // A relay from before a cutover that comes after the rollback counts again, and shows until the source is compared.
       // A real one would have to be delayed across both steps.
       const rule = this.ruleOf(gateway, prefix);
       if (!gateway.isUp || rule === undefined) return;

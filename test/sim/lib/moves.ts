@@ -52,7 +52,7 @@ export class Moves {
     }
     if (plan.faults.includes('partition-set') && stage === 'step' && rng.chance(0.3)) {
       if (victim !== coordinator) this.#hideStep(victim, prefix);
-      // Copying back, which sets the term key again, begins late.
+      // Reverse replication, which sets the term key again, begins late.
       if (rng.chance(0.5)) migration.links.cut(coordinator, 4000);
     }
   }

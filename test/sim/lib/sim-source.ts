@@ -126,7 +126,7 @@ export class SimSource {
     return this.#wait(result, index, request.query.get('wait'), reply);
   }
 
-  /** Writes a key past the gateways. */
+  /** Writes a key directly at Consul. */
   put(key: string, text: string | null): void {
     this.serve(
       text === null ? 'DELETE' : 'PUT',
@@ -162,7 +162,7 @@ export class SimSource {
     return row && kvEntry(row);
   }
 
-  /** A request past the gateways that is answered at once. Returns the body. */
+  /** A request directly at Consul that is answered at once. Returns the body. */
   ask(method: Method, path: string, body = ''): string {
     let text = '';
     this.serve(

@@ -8,7 +8,7 @@ import { order } from './orders.ts';
 /** What every dialog is given. */
 export interface DialogProps {
   readonly onClose: () => void;
-  /** Called with what came of an order, for the log of the page. */
+  /** Called with what came of a request, for the log of the page. */
   readonly tell: (said: string) => void;
 }
 
@@ -29,7 +29,7 @@ interface Question extends DialogProps {
   readonly children: ComponentChildren;
 }
 
-/** Asks before an order is sent, sends it, and shows what came of it. */
+/** Asks before a request is sent, sends it, and shows what came of it. */
 export function Confirm(question: Question) {
   const { title, label, isDanger = false, isReady = true, onClose, tell, children } = question;
   const writer = useWrite();
@@ -69,7 +69,7 @@ export function Confirm(question: Question) {
   );
 }
 
-/** A line of text that an order needs. */
+/** A line of text that a request needs. */
 export function Field(props: {
   readonly label: string;
   readonly value: string;

@@ -191,7 +191,7 @@ function readRule(stored: unknown, gateways: readonly Gateway[], copier: string 
   };
 }
 
-/** Whether a gateway acts on the present step of a rule, and if not, why. */
+/** Whether a gateway has applied the present step of a rule, and if not, why. */
 function acknowledgement(gateway: Gateway, own: Gateway['rules'][number] | undefined, step: number) {
   if (!gateway.alive) return { acts: false, why: 'not reachable' };
   if (!gateway.answers) return { acts: false, why: gateway.problem ?? 'does not respond' };

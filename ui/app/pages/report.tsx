@@ -22,7 +22,7 @@ function queryOf(reveals: boolean, evidence: string): string {
 
 /**
  * The consistency report of the fleet, as `grapevine migrate report` writes it. All gateways are asked, so it is made on request.
- * The page names what the token may read. A saved file is passed on, so it has those names only on request.
+ * The page names what the token may read. A saved file may be shared, so it has those names only on request.
  */
 export function ReportPage() {
   const secret = token.use();

@@ -24,7 +24,7 @@ import { defaultReadOptions } from '../../../../compat/wire/read-options.ts';
 /** How this gateway would answer, asked inside the process: its own routes over its own state. */
 export interface GatewayReader {
   /**
-   * Answers a GET out of one consistent state. `path`: percent-encoded, with its query. Undefined: no endpoint that
+   * Serves a GET out of one consistent state. `path`: percent-encoded, with its query. Undefined: no endpoint that
    * reads, or the gateway does not respond yet. The response shows what `caller` may see.
    */
   read(path: string, caller: Caller): Promise<SideAnswer | 'too-large' | undefined>;

@@ -101,7 +101,7 @@ export class SqliteDisk {
   }
 
   /**
-   * Cuts some unused space off the file of the log. Answers whether that is still too long. No other connection may be writing.
+   * Cuts some unused space off the file of the log. Returns whether that is still too long. No other connection may be writing.
    * SQLite's `journal_size_limit` would cut before the header of a new log is on disk, and could leave a part of the old log.
    */
   shortenLog(): boolean {

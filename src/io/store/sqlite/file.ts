@@ -127,7 +127,7 @@ export class SqliteFile {
     this.#descriptor = undefined;
   }
 
-  /** Moves all commits into the file, and keeps later ones out of it. Answers false while others use the file. */
+  /** Moves all commits into the file, and keeps later ones out of it. Returns false while others use the file. */
   #useWhole(disk: SqliteDisk, first?: () => void): Promise<boolean> {
     return this.#checkpointThen(disk, () => {
       if (this.#isInUse) return undefined;

@@ -80,7 +80,7 @@ export class SqliteSliced {
     else for (const parameters of calls) this.writer.statement(sql).run(...parameters);
   }
 
-  /** Answers false while the thread is not ready. */
+  /** Returns false while the thread is not ready. */
   #begin(): boolean {
     const { thread } = this.#connections;
     try {

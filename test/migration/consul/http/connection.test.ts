@@ -74,7 +74,7 @@ describe('a connection', () => {
     connection.close();
   });
 
-  test('does not repeat a request that Consul refuses for good', async () => {
+  test('does not repeat a request that Consul refuses permanently', async () => {
     const turns = script(reply(403, 'Permission denied'));
     const connection = connect(await serve(turns.handler));
     expect(await connection.request(request)).toMatchObject({ status: 403 });

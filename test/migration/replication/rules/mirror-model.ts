@@ -140,7 +140,7 @@ export class MirrorModel {
   }
 
   #lendAgain(pick: number): void {
-    // What was not copied back is given up: the source decides now.
+    // What was not replicated back is given up: the source decides now.
     if (pick % 3 > 0) this.#replicateToConsul(this.#reverse.length);
     this.#reverse = [];
     this.#lent = true;

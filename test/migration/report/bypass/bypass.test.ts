@@ -172,7 +172,7 @@ test('finds writes past three gateways, and none of those that the gateways make
   expect(gateways[0]?.gateway.counts.get('bypass.writes')).toBe(injected.size);
 }, 30_000);
 
-test('finds a write and a deletion past the gateways between writes of the same key through them', async () => {
+test('finds a write and a deletion directly at Consul between writes of the same key through the gateways', async () => {
   const replication = new Replication();
   replication.look();
   await write(1, 'PUT', '/v1/kv/app/k', 'ours');
@@ -190,7 +190,7 @@ test('finds a write and a deletion past the gateways between writes of the same 
   expect(found()).toEqual(['+app/k', '-app/k']);
 });
 
-test('a write past the gateways that the copier has stored is not taken for its own, and is still shown after a restart', async () => {
+test('a write directly at Consul that the copier has stored is not taken for its own, and is still shown after a restart', async () => {
   const { store } = (gateways[0] as MigratingGateway).http.machine;
   const id = '0123456789abcdef0123456789abcdef' as OriginId;
   store.transact(() => store.putOrigin({ ref: 1, id, nodeId: 'a', seen: [] }));

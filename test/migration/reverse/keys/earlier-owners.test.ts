@@ -16,7 +16,7 @@ import {
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../../support/real-consul.ts';
 import { gatewayKey } from '../../../../migration/consul/rules/gateway-keys.ts';
 
-describeRealConsul('a new owner of a zone that is copied back', () => {
+describeRealConsul('a new owner of a zone that is replicated back', () => {
   let consul: RealConsul;
   beforeAll(async () => {
     consul = await startRealConsul();

@@ -221,7 +221,7 @@ describeRealConsul('after a cutover', () => {
     expect(part.tombstonesNeededFrom()).toBeUndefined();
   });
 
-  test('a key that was written past the gateways is contested, and everything else is copied', async () => {
+  test('a key that was written directly at Consul is contested, and everything else is copied', async () => {
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
     await put('a', 'ours');
@@ -295,7 +295,7 @@ describeRealConsul('after a cutover', () => {
     await expect(part.keep([key], 'consul')).rejects.toThrow('is locked here');
   });
 
-  test('a sweep finds keys that were made or removed past the gateways', async () => {
+  test('a sweep finds keys that were made or removed directly at Consul', async () => {
     await put('a', 'ours');
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
@@ -488,7 +488,7 @@ describeRealConsul('after a cutover', () => {
     expect(await there('a')).toBe(direct);
   });
 
-  describe('on the way back', () => {
+  describe('in a rollback', () => {
     const session = async (): Promise<string> => {
       const body = JSON.stringify({ Name: 'a test', LockDelay: '0s', TTL: '60s' });
       const answer = await fetch(`${consul.url}/v1/session/create`, { method: 'PUT', body });
@@ -811,7 +811,7 @@ describeRealConsul('after a cutover', () => {
       expect([await there('leader'), part.contested(prefix, '', 10)]).toEqual(['the next one', []]);
     });
 
-    test('a way back waits until the keeper has what an earlier one took, which would else drop its lock', async () => {
+    test('a rollback waits until the keeper has what an earlier one took, which would else drop its lock', async () => {
       await lock('leader', await session(), true);
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);

@@ -18,7 +18,7 @@ const known = (more: Partial<Known> = {}): Known => ({
   ...more,
 });
 
-describe('a key that is to be copied back', () => {
+describe('a key that is to be replicated back', () => {
   test('is written over what the source had when the authority moved', () => {
     expect(judge(text('new'), at('old', 99), known())).toEqual({ kind: 'write', index: 99 });
   });
