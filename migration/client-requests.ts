@@ -13,7 +13,7 @@ import type { WritePauses } from './routing/write-pauses.ts';
 import type { PartsStatus } from './status.ts';
 import type { ConsulEvents } from './hosts/consul-events.ts';
 
-/** For so long after a request without a token, the status counts on more of them. */
+/** For this long after a request without a token, the status counts on more of them. */
 const anonymousMs = 60_000;
 
 export interface ClientRequestsParts {

@@ -27,7 +27,7 @@ export interface GateRow extends Pick<Gate, 'name' | 'passedBy'> {
   readonly only?: MigrationKind;
   readonly requires: string;
   readonly remedy: string;
-  /** What `migrate run` does to turn the gate green. Left out: it stops, because an operator has to act. */
+  /** What `migrate run` does to turn the gate green. If omitted: it stops, because an operator has to act. */
   readonly clears?: 'wait' | 'rehearse' | 'verify';
 }
 
@@ -42,7 +42,7 @@ export interface Gate {
   readonly remedy?: string;
   /** `detail` is the text of this problem. */
   readonly cause?: Cause;
-  /** Keys that `detail` names: an operator is shown those that the token may read. Left out: none. */
+  /** Keys that `detail` names: an operator is shown those that the token may read. If omitted: none. */
   readonly keys?: readonly string[];
   /** `detail` names nodes or services. It is shown to a token that may read the whole catalog. */
   readonly namesCatalog?: true;
@@ -58,7 +58,7 @@ export interface Gate {
   readonly waitMs?: number;
   /** It is not green, but nothing is wrong: it only needs time, or `migrate run` satisfies it by itself. */
   readonly isWaiting?: true;
-  /** Of `report-window`: the `-evidence` by which the report's gates were judged. Left out: none. */
+  /** Of `report-window`: the `-evidence` by which the report's gates were judged. If omitted: none. */
   readonly evidence?: string;
   /** Of `acl-verdicts`: the accessor ids of the tokens that were not checked. */
   readonly unchecked?: readonly string[];

@@ -116,11 +116,11 @@ type NamedParts = Readonly<Record<string, MigrationPart>> & {
 
 /** What a migration needs of the process around it. */
 export interface MigratorHost extends ShadowOptions {
-  /** Of this program. */
+  /** The version of this program. */
   readonly version: string;
-  /** The migration is loaded while the gateway already answers clients. Left out: while the gateway starts. */
+  /** The migration is loaded while the gateway already answers clients. If omitted: while the gateway starts. */
   readonly isLate?: boolean;
-  /** Gets Consul's user events. Left out: nothing does. */
+  /** Gets Consul's user events. If omitted: nothing does. */
   readonly events?: EventLog | undefined;
 }
 

@@ -41,7 +41,7 @@ export function registerLeave(program: Command): void {
   });
 }
 
-/** Of the gateway that is asked; none where it is the only one. */
+/** The zones of the gateway that is asked; none if it is the only gateway. */
 async function ownedZones(api: Api): Promise<readonly string[]> {
   const members = await api.own<readonly MemberRow[]>('GET', '/v1/grapevine/members');
   const zones = await readZones(api);

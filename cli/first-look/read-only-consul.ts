@@ -9,7 +9,7 @@ import type { AssessedConsul } from '../../migration/assess/contact.ts';
 
 export interface ReadOnlyConsul extends AssessedConsul {
   readonly settings: SourceSettings;
-  /** Another connection with the user's token, for so many requests at a time. */
+  /** Another connection with the user's token, for this many requests at a time. */
   readonly open: (concurrencyMax: number) => Requester;
 }
 

@@ -5,7 +5,7 @@ import { zoneName } from '../../compat/routes/grapevine/status-problems.ts';
 /** Every write of a group waits for a round trip between its servers. */
 const rttMsWorrying = 10;
 
-/** So many zones are named in a note. */
+/** This many zones are named in a note. */
 const namedMax = 5;
 
 export function renderGroups(groups: readonly GroupRow[]): string {

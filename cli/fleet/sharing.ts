@@ -32,7 +32,7 @@ interface FollowFlags extends CommonFlags {
 
 const path = '/v1/grapevine/sharing';
 const pollMs = 100;
-/** `follow` gives up waiting when a copy has had a problem for so long. */
+/** `follow` gives up waiting when a copy has had a problem for this long. */
 const problemMsMax = 10_000;
 
 export function registerShare(program: Command): void {

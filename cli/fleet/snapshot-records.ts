@@ -13,7 +13,7 @@ export interface StateRecord {
   /** By Consul's name for it. */
   readonly type: string;
   readonly bytes: number;
-  /** Of a record of the type `KVS`. */
+  /** The key, if the record has the type `KVS`. */
   readonly key: string | undefined;
   readonly entry?: () => KeyValue;
 }

@@ -1,6 +1,6 @@
 import type { Confirmation } from '../fleet/fleet-port.ts';
 
-/** Rounds begin at least so far apart, however many clients send tokens that nobody knows. Guess. */
+/** Rounds begin at least so far apart, however many clients send tokens that nobody knows. The value is an estimate. */
 const roundMsMin = 100;
 
 export interface CatchUpOptions {

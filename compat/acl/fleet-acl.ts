@@ -81,7 +81,7 @@ const completeName = 'acl-complete';
 const aloneMsMax = 5000;
 const retryMs = 200;
 const expiryMs = 30_000;
-/** So many deletions fill one log entry. */
+/** This many deletions fill one log entry. */
 const expiredAtOnce = 128;
 const repairMs = 2000;
 

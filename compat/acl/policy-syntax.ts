@@ -30,7 +30,7 @@ export function isBody(node: HclNode): node is HclBody {
   return typeof node === 'object' && 'items' in node;
 }
 
-/** Of a string, it matches only the opening quote. */
+/** Matches the next token of JSON. For a string, it matches only the opening quote. */
 const jsonToken = /\s*("|[{}[\]:,]|true|false|null|-?\d+(?:\.\d*)?(?:[eE][+-]?\d+)?|$)/y;
 
 /** Each level of nesting copies the labels of all items below it. A rule needs up to about ten. */

@@ -30,7 +30,7 @@ const withSecrets: ReadonlySet<AclCommand['kind']> = new Set([
 ]);
 
 const keyBytes = 32;
-/** How many servers are asked for a key at one attempt, and how long each may take. Guesses. */
+/** How many servers are asked for a key at one attempt, and how long each may take. The values are estimates. */
 const serversMax = 4;
 const answerMsMax = 2000;
 /** Plain secrets that one command seals. */

@@ -11,7 +11,7 @@ export interface StaleLimitOptions {
   readonly monoMs: () => number;
 }
 
-/** A gateway serves again at most so long after its link is back. */
+/** A gateway serves again at most this long after its link is back. */
 const renewMsMax = 5000;
 
 /** Whether a gateway's error says that no token counts there. A light agent must not serve what it has cached instead. */

@@ -49,7 +49,7 @@ export interface TokenCacheOptions extends Scene, Lifetimes {
   readonly monoMs: () => number;
   /** For the expiry of tokens: the fleet's time at a gateway, and the wall clock at a light agent. */
   readonly expiryClockMs: () => number;
-  /** Resolves after so many milliseconds, or when the signal aborts. */
+  /** Resolves after this many milliseconds, or when the signal aborts. */
   readonly sleep: (ms: number, signal: AbortSignal) => Promise<void>;
 }
 
@@ -68,7 +68,7 @@ interface Resolved {
 /** A token that nobody knows is asked for again after this: it may have been made a moment ago. */
 const unknownMs = 1000;
 
-/** How long a request waits for the store where it is known what its token could do last. Guess. */
+/** How long a request waits for the store where it is known what its token could do last. The value is an estimate. */
 const patienceMs = 5000;
 
 const defaultTokensMax = 50_000;

@@ -41,7 +41,7 @@ export interface PolicyRecord {
 
 export const globalManagementId = '00000000-0000-0000-0000-000000000001';
 const globalReadOnlyId = '00000000-0000-0000-0000-000000000002';
-/** Of the token that requests without one have. The same number as above, of another kind of thing. */
+/** The accessor ID of the anonymous token, which requests without a token get. It equals the ID above, but names a token. */
 export const anonymousAccessorId = '00000000-0000-0000-0000-000000000002';
 
 export interface Scene {

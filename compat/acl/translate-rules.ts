@@ -3,7 +3,7 @@ import { HclScanner } from '../config/hcl-tokens.ts';
 import { parseHclTree } from '../config/hcl.ts';
 import { lengthProblem } from './rules.ts';
 
-/** Of Consul's first ACLs, where a rule for a name stood for all that begin so. */
+/** The resources of Consul's legacy ACLs for which a rule covered every name with that prefix. */
 const prefixed = new Set(['agent', 'event', 'key', 'node', 'query', 'service', 'session']);
 
 /**

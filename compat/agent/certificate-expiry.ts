@@ -94,7 +94,7 @@ export class CertificateExpiry {
   }
 }
 
-/** Of the certificates in a PEM file or a directory of them, ordered by their end. */
+/** The validity periods of the certificates in a PEM file or a directory of them, ordered by their end. */
 function validitiesIn(path: string): readonly Validity[] {
   if (path === '') return [];
   try {

@@ -60,7 +60,7 @@ export interface LocalAgentOptions extends PublishingOptions {
 /** How often the catalog's entries of this node are compared with the agent's state (Consul's anti-entropy). */
 export const syncIntervalMs = 60_000;
 
-/** The same while it is not known what the token of a registration may do, and while copies from Consul arrive. Guess. */
+/** The same while it is not known what the token of a registration may do, and while copies from Consul arrive. The value is an estimate. */
 const earlySyncMs = 2000;
 
 const done: AgentOutcome = { kind: 'done' };

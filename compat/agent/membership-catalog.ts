@@ -19,7 +19,7 @@ export interface MembershipCatalogOptions {
 
 /**
  * Shortest time between two comparisons. Changes often come in bursts, and each comparison reads all members. The
- * first change of a burst is handled at once. Guess.
+ * first change of a burst is handled at once. The value is an estimate.
  */
 const settleMs = 250;
 

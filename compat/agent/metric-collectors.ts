@@ -19,7 +19,7 @@ const unsentBytesMax = 1024 * 1024;
 
 /** The name of a collector is looked up this often. Its last address serves meanwhile, also if the lookup fails. */
 const lookupMs = 10_000;
-/** So many packets may wait for the first address. */
+/** This many packets may wait for the first address. */
 const waitingMax = 100;
 
 /** The log tells this often at most that a collector gets nothing. */

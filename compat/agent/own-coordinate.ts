@@ -15,7 +15,7 @@ export interface OwnCoordinateOptions {
 /** How often the coordinate is checked. Consul's agents send theirs every 15 s, changed or not. */
 const intervalMs = 20_000;
 
-/** Changes below this are ignored: in seconds, and as a part of the distance from the origin. Guesses. */
+/** Changes below this are ignored: in seconds, and as a part of the distance from the origin. The values are estimates. */
 const movedSecondsMin = 0.0002;
 const movedPartMin = 0.1;
 

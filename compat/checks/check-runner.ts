@@ -87,9 +87,9 @@ export type CheckRunnerOptions = {
   readonly updateIntervalMs?: number;
   /** `discard_check_output`: see `CheckRunner.discardOutput`. */
   readonly discardOutput?: boolean;
-  /** Highest number of parallel network probes. Guess. */
+  /** Highest number of parallel network probes. The value is an estimate. */
   readonly networkProbesMax?: number;
-  /** Highest number of parallel scripts. Guess. */
+  /** Highest number of parallel scripts. The value is an estimate. */
   readonly scriptsMax?: number;
 };
 

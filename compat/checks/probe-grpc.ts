@@ -129,7 +129,7 @@ function statusIn(protobuf: Protobuf, body: Buffer): number | undefined {
   }
 }
 
-/** Has Go's text for a status. */
+/** A failed probe, with Go's text for the gRPC status. */
 function failure(code: string, details: string): ProbeResult {
   return { status: 'critical', output: `rpc error: code = ${code} desc = ${details}` };
 }

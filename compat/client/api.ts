@@ -38,7 +38,7 @@ export interface StreamRequest extends Omit<ApiRequest, 'body'> {
 /** How a command sends its requests, and how they fail. */
 export interface ApiManner {
   readonly kind: ClientKind;
-  /** The time limit of `attempt`, `checked` and `begin`. Left out: none. */
+  /** The time limit of `attempt`, `checked` and `begin`. If omitted: none. */
   readonly answerMsMax?: number;
   /** What is thrown for unusable flags, and by `checked`. */
   readonly Failure: new (message: string) => Error;
@@ -243,7 +243,7 @@ function notJson(body: Buffer): CommandFailure {
   return new CommandFailure(`the response is not JSON: ${JSON.stringify(body.toString().slice(0, 80))}`);
 }
 
-/** Of a key or a prefix. Slashes stay, since they are part of the path. */
+/** The URL path of a key or a prefix. Slashes stay, since they are part of the path. */
 export function keyPath(key: string): string {
   return `/v1/kv/${key.split('/').map(encodeURIComponent).join('/')}`;
 }

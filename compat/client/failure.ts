@@ -44,7 +44,7 @@ export class Misuse extends CommandFailure {
   }
 }
 
-/** Of a command line that was not understood. Consul makes no difference to what was asked and then failed. */
+/** The exit code for a command line that was not understood. Consul uses the same code as for a command that failed. */
 export function misuseExitCode(): number {
   return calledAsConsul() ? 1 : 2;
 }

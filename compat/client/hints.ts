@@ -9,7 +9,7 @@ export interface Hint {
   readonly quotes: readonly string[];
 }
 
-/** Of the latest request that had one, and of the very last request. */
+/** The hint of the latest request that had one, and the hint of the very last request. */
 let latest: Hint | undefined;
 let ofLastRequest: Hint | undefined;
 const printed = new Set<string>();

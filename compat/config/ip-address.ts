@@ -9,7 +9,7 @@ export interface InterfaceAddress {
   readonly prefixBits: number;
   readonly mac: string;
   readonly loopback: boolean;
-  /** Of the interface, by Go's names. Known on Linux only. */
+  /** The flags of the interface, by Go's names. They are known on Linux only. */
   readonly flags?: readonly string[] | undefined;
 }
 

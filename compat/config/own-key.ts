@@ -18,7 +18,7 @@ export interface KeySettings {
 interface About {
   /** What the key means, in whole sentences. The manual adds the range and the default. */
   readonly text: string;
-  /** A reload applies the key. Left out: it needs a restart. */
+  /** A reload applies the key. If omitted: it needs a restart. */
   readonly reloads?: true;
   /** For the manual: what applies without the key, if that is no fixed value. */
   readonly unset?: string;

@@ -69,7 +69,7 @@ function hasName({ raw, subjectaltname = '' }: PeerCertificate, name: string): b
   return listed.includes(`dns:${wanted}`) || listed.includes(`dns:${wanted.replace(/^[^.]+/, '*')}`);
 }
 
-/** Has Go's text, and the code of Node's error. */
+/** An error with Go's text, and the code of Node's error. */
 function wrongName({ subjectaltname = '' }: PeerCertificate, name: string): Error {
   const names = subjectaltname.replaceAll(/(DNS|IP Address):/g, '');
   const message =

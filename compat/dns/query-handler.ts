@@ -62,15 +62,15 @@ export interface QueryHandlerOptions {
   readonly copyOf?: (datacenter: string, service: string) => CopiedService | undefined;
   /** Set at a light agent, whose `remote` is a gateway: whether that knows a datacenter. */
   readonly gatewayKnows?: (datacenter: string) => boolean | Promise<boolean>;
-  /** As `ResolverContext.isListed`. Left out: all datacenters that `remote` can ask. */
+  /** As `ResolverContext.isListed`. If omitted: all datacenters that `remote` can ask. */
   readonly isListed?: (datacenter: string) => boolean | Promise<boolean>;
 }
 
-/** Highest number of decoded catalog rows kept in memory. Guess. */
+/** Highest number of decoded catalog rows kept in memory. The value is an estimate. */
 const memoRowsMax = 100_000;
-/** Highest number of questions forwarded to recursors at the same time. Guess. */
+/** Highest number of questions forwarded to recursors at the same time. The value is an estimate. */
 const recursionsMax = 1024;
-/** Highest number of external names resolved for one answer. Guess. */
+/** Highest number of external names resolved for one answer. The value is an estimate. */
 const outsideMax = 32;
 /** Highest number of rounds of remote look-ups for one answer. The result of one may need another. */
 const remoteRoundsMax = 4;
@@ -82,7 +82,7 @@ interface Asked {
   readonly caller: Caller;
   readonly query: Query;
   readonly transport: Transport;
-  /** Of the client or, if it says so, of the network that it asks for. */
+  /** The address of the client or, if the query names one, of the network that it asks for. */
   readonly clientIp: string;
   readonly reading: QuestionReads;
 }

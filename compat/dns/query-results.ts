@@ -15,7 +15,7 @@ export function resultOf(executed: Executed): QueryResult {
   return { kind: 'found', service: query.service.service, endpoints, datacenter, ttl: query.dnsTtl };
 }
 
-/** Has a query executed where its catalog is: in another datacenter, or at Consul. */
+/** Executes a query where its catalog is: in another datacenter, or at Consul. */
 export async function executeRemote(ask: AskRemote, query: string, clientIp: string): Promise<QueryResult> {
   const path = `/v1/query/${encodeURIComponent(query)}/execute`;
   const answer = await ask(path, clientIp).catch(() => undefined);

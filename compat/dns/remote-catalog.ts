@@ -16,7 +16,10 @@ export type AskRemote = (
   clientIp?: string,
 ) => Promise<{ readonly status: number; readonly body: string | Uint8Array } | undefined>;
 
-/** How long an answer is reused, so that a burst of equal questions costs one request. Guess. A failure is never reused. */
+/**
+ * How long an answer is reused, so that a burst of equal questions costs one request. The value is an estimate. A failure is never
+ * reused.
+ */
 const keptMsMax = 1000;
 const keptMax = 10_000;
 

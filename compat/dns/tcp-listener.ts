@@ -7,7 +7,7 @@ import { MessageReader, withLength } from './tcp-framing.ts';
 
 /** Longest accepted message. Questions are far shorter. */
 const questionBytesMax = 16 * 1024;
-/** With this many unsent bytes, no more is read from the client. Guess. */
+/** With this many unsent bytes, no more is read from the client. The value is an estimate. */
 const unsentBytesMax = 256 * 1024;
 
 export interface TcpLimits {

@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os';
 import type { QueryHandler } from './query-handler.ts';
 import type { DnsCounters } from './counters.ts';
 
-/** Size of the receive buffer, in which questions wait during a commit. Guess. */
+/** Size of the receive buffer, in which questions wait during a commit. The value is an estimate. */
 const receiveBytes = 1024 * 1024;
 
 /** The addresses of the machine are read again this often. A resolver repeats its question after a second or more. */

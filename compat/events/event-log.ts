@@ -14,7 +14,7 @@ export interface KeptTime {
 }
 
 export interface EventLogOptions {
-  /** Left out: the Lamport time starts again with the process. */
+  /** If omitted: the Lamport time starts again with the process. */
   readonly keptTime?: KeptTime | undefined;
   /** What the filters of an event are matched against. Called for each event. */
   readonly here: () => EventReceiver;

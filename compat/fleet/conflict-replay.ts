@@ -13,7 +13,7 @@ export interface ConflictContext {
 /** Highest number of conflicts handled at once. Their keys and values are in memory. */
 const conflictsMax = 10_000;
 
-/** Number of keys handled in parallel, since their owners may be far away. Guess. */
+/** Number of keys handled in parallel, since their owners may be far away. The value is an estimate. */
 const keysAtOnce = 64;
 
 /**

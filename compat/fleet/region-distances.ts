@@ -6,7 +6,7 @@ import type { FleetPort } from './fleet-port.ts';
 /** How far a node's region is: 0 for this gateway's, 1 for the nearest other, and so on. Undefined: it has no known region. */
 export type RegionDistance = (node: string) => number | undefined;
 
-/** Results are reused for so long, since each DNS question needs those of all instances. */
+/** Results are reused for this long, since each DNS question needs those of all instances. */
 const keptMs = 1000;
 
 /** A host is in the region of the gateway that it is attached to. External nodes have none. */

@@ -61,7 +61,7 @@ const membersSchema = list(
 
 /** Round trips are renewed this often. */
 const listMsMax = 30_000;
-/** For the hop to the neighbour and back. Guess. */
+/** For the hop to the neighbour and back. The value is an estimate. */
 const hopMsMax = 2000;
 const retryMs = 1000;
 
@@ -78,7 +78,7 @@ export class WanNeighbour {
   readonly #changed = new Wakeup(nodeTimers);
   #neighbour: MemberView | undefined;
   #isStopped = false;
-  /** Of other datacenters, as a neighbour listed them last. */
+  /** The members of other datacenters, as a neighbour listed them last. */
   members: readonly MemberView[] = [];
 
   constructor(fleet: CallingFleet) {

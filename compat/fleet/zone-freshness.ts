@@ -7,7 +7,7 @@ import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 export interface FreshnessSource {
   /** Node id of this gateway. */
   readonly nodeId: string;
-  /** Whether this gateway serves as the leader of a group. Left out: never. */
+  /** Whether this gateway serves as the leader of a group. If omitted: never. */
   readonly leads?: (ownerId: string) => boolean;
   /** Monotonic, milliseconds. */
   readonly monoMs: () => number;
@@ -139,5 +139,5 @@ export class ZoneFreshness {
   }
 }
 
-/** Highest number of scopes remembered. Guess. */
+/** Highest number of scopes remembered. The value is an estimate. */
 const proofsMax = 1024;

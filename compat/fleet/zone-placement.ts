@@ -24,7 +24,7 @@ export interface PlacementView {
   readonly members: readonly PlacementMember[];
   /** Node id of this gateway. */
   readonly selfId: string;
-  /** The id of a region's group, once that has a leader. Left out: there is none. */
+  /** The id of a region's group, once that has a leader. If omitted: there is none. */
   readonly groupOf?: (region: string) => string | undefined;
 }
 

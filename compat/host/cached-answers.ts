@@ -33,7 +33,7 @@ interface Kept extends ProxiedReply {
   readonly askedAt: number;
 }
 
-/** For all answers, and for one. Guess. */
+/** For all answers, and for one. The value is an estimate. */
 const [bytesMax, answerBytesMax] = [8 * 1024 * 1024, 2 * 1024 * 1024];
 /** Estimated memory for an answer besides its body. */
 const overheadBytes = 2048;

@@ -24,7 +24,10 @@ const callForm = z.union([
 
 /** Bodies in replies take at most this much in a second. The rest is fetched in parts, so no wake-up of watchers fills the link. */
 const inlineBytesPerSecond = 4 * 1024 * 1024;
-const [shortBytesMax, inlineBytesMax] = [1024, 256 * 1024];
+/** A body up to this size is always sent inline. */
+const shortBytesMax = 1024;
+/** A body up to this size is sent inline while `inlineBytesPerSecond` is not used up. */
+const inlineBytesMax = 256 * 1024;
 /** A body is dropped when no part of it was fetched for this long. */
 const keptMs = 30_000;
 

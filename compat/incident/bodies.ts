@@ -80,7 +80,7 @@ export interface CheckHistoryBody {
   readonly Server: string;
   /** Since then the server has run, and has not lost contact with the others. */
   readonly LookingSince: string;
-  /** Of the check that has been failing longest. Null: all pass. */
+  /** Since when the check fails that has been failing longest. Null: all pass. */
   readonly FailingSince: StatusSince | null;
   /** Those that fail or have changed. Failing ones come first, then the most recently changed. */
   readonly Checks: readonly ShownCheck[];
@@ -105,7 +105,7 @@ export const topTypes = ['token', 'host', 'prefix'] as const;
 export interface TopRow {
   readonly Type: (typeof topTypes)[number];
   readonly Name: string;
-  /** Of a token. */
+  /** The description of a token. */
   readonly Description?: string;
   readonly Requests: number;
   readonly PerSecond: number;

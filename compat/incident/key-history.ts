@@ -23,7 +23,7 @@ export interface HistoryQuery {
   readonly caller: Caller;
 }
 
-/** Once a response has so many bytes of values, further changes are listed without theirs. */
+/** Once a response has this many bytes of values, further changes are listed without theirs. */
 const valueBytesMax = 4 * 1024 * 1024;
 const gapsShown = 5;
 

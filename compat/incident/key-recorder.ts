@@ -14,9 +14,9 @@ export interface KeyRecorderOptions extends Omit<HistoryFileOptions, 'startedMs'
   readonly roomBytes: () => number;
 }
 
-/** Changes are written together after so long. A crash loses them, and the history shows that as a gap. */
+/** Changes are written together after this long. A crash loses them, and the history shows that as a gap. */
 const writeEveryMs = 500;
-/** Without changes, old ones are removed so often. */
+/** Without changes, old ones are removed this often. */
 const trimEveryMs = 60_000;
 const waitingBytesMax = 64 * 1024 * 1024;
 /** Encoding so much takes about a millisecond. */

@@ -67,15 +67,15 @@ export interface AttachmentsOptions {
   /** This gateway's, which its hosts borrow. Undefined: coordinates are disabled. */
   readonly coordinate: () => Coordinate | undefined;
   readonly eventsAtSource: () => boolean;
-  /** See `Answer`. Left out: it never is. */
+  /** See `Answer`. If omitted: it never is. */
   readonly isConsulOff?: () => boolean;
   /**
    * During a migration: whether a host that attaches for the first time gets its own name at Consul; undefined if that
-   * is not known yet. Left out: none does.
+   * is not known yet. If omitted: none does.
    */
   readonly claimName?: (node: NodeValue) => Promise<boolean | undefined>;
   readonly peers: (isHostListener?: boolean) => Peers;
-  /** Left out: there is no listener for hosts. */
+  /** If omitted: there is no listener for hosts. */
   readonly hostKeys?: HostKeys | undefined;
   /** See `SilentHosts`. */
   readonly massFailureShare: number;
@@ -94,7 +94,7 @@ const generationMax = 2 ** 30;
 const roundTripMs = 600;
 const lookMs = 200;
 
-/** So many attachments are written at once: enough to share commits, and too few to delay the writes of clients. */
+/** This many attachments are written at once: enough to share commits, and too few to delay the writes of clients. */
 const attachingMax = 128;
 const queueMsMax = answerMsMax / 2;
 

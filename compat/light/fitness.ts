@@ -3,7 +3,7 @@ import { leaderlessMsMax } from '../../src/group/timing.ts';
 
 /** Hosts move only to a gateway whose last good probe began within this time, so that they stay when all are slow. */
 const soundMs = 1200;
-/** Without a good probe for so long, the gateway's view of other machines is not to be trusted. */
+/** Without a good probe for this long, the gateway's view of other machines is not to be trusted. */
 const cutOffMs = 5000;
 const openProbesMax = 20;
 
@@ -14,7 +14,7 @@ export interface FitnessOptions {
   readonly obstacle: () => string | undefined;
   readonly hasSlowDisk: () => boolean;
   readonly hasFullCore: () => boolean;
-  /** A gateway is hindered if its last good probe is longer ago than an election takes. Left out: the default timing. */
+  /** A gateway is hindered if its last good probe is longer ago than an election takes. If omitted: the default timing. */
   readonly electionMs?: number;
   readonly ports: Pick<RunnerPorts, 'monoMs'>;
 }

@@ -24,7 +24,7 @@ const penaltyMs = 500;
 const soundMsMax = 1000;
 /** Gateways of other regions are asked this much later. It is longer than `soundMsMax`, so an election at home drives no host away. */
 const abroadMs = 1500;
-/** Before a host changes its home, it measures both regions so many times more. */
+/** Before a host changes its home, it measures both regions this many times more. */
 const confirmations = 4;
 /** Within its region, an agent moves to a gateway that is this much nearer. For less load it accepts half of that in the other direction. */
 const nearerMs = 50;

@@ -14,7 +14,7 @@ import { joinHostPort } from '../../src/kernel/host-port.ts';
 
 /** Agents ask all of them whenever they choose a gateway. */
 const peersMax = 16;
-/** Of each other region. A host learns the rest once it is attached there. */
+/** How many gateways of each other region are listed. A host learns the rest once it is attached there. */
 const othersMax = 3;
 
 /** Member tags: where hosts reach this gateway's API and its listener for hosts, and an id of its process. */

@@ -52,7 +52,7 @@ export interface GatewayLinkOptions {
   /** See `AttachRequest`. */
   readonly violatesTls?: boolean;
   readonly reconnect?: AttachRequest['reconnect'];
-  /** Left out: the host cannot keep a node at Consul. */
+  /** If omitted: the host cannot keep a node at Consul. */
   readonly keptNode?: { readonly isKept: boolean; onConsulOff(): void };
   /** The generation that was used last. A gateway that is cut off may not know it, so it is kept on disk before its use. */
   readonly generation: { get(): number; set(generation: number): void };
@@ -80,7 +80,7 @@ const settledMs = 600_000;
 const newRegionMs = 500;
 /** The same for a host that has taken refuge in another region, and looks whether its home can serve again. */
 const returnMs = 10_000;
-/** A host tells its distance from its gateway after so many heartbeats. */
+/** A host tells its distance from its gateway after this many heartbeats. */
 const beatsToMeasure = 5;
 /** The pauses between searches for a refuge while no gateway is sound. */
 const searches = { firstMs: 400, ceilingMs: 8000 };
@@ -179,7 +179,7 @@ export class GatewayLink {
     return this.#attached?.tokenProblem;
   }
 
-  /** Of the datacenter. Until a gateway has told that, the agent knows only itself. */
+  /** The number of members in the datacenter. Until a gateway has reported it, the agent knows only itself. */
   members = 1;
 
   get knownGateways(): number {

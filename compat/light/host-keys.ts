@@ -35,7 +35,7 @@ interface Offer {
 }
 
 const storedForm = z.object({
-  /** See `hostKeyOf`. Left out: hosts need no proof. */
+  /** See `hostKeyOf`. If omitted: hosts need no proof. */
   keys: z.optional(z.array(z.string())),
   /** Consul's keyring and `encrypt`, as they were read last. Only a change of them counts, so that a removed key stays removed. */
   ring: z.optional(z.string()),

@@ -24,7 +24,7 @@ type DigestRule = readonly [resource: string, bytes: number, digest: string, lev
 
 export interface HostRights {
   readonly accessorId: string;
-  /** Left out: the token does not expire. A duration, because the host's clock may be wrong. */
+  /** If omitted: the token does not expire. A duration, because the host's clock may be wrong. */
   readonly expiresInMs?: number;
   /** Null: the token may do everything. It has no named rules. */
   readonly rights: RightsDescription | null;

@@ -6,7 +6,7 @@ import type { AgentConfig } from '../config/agent-config.ts';
 
 /** The gossip keys of Consul's agent on this machine, in base64. */
 export interface ConsulKeys {
-  /** Has the result of rotations. Undefined: there is no readable keyring. */
+  /** The keyring, which shows the result of rotations. Undefined: there is no readable keyring. */
   readonly ring: readonly string[] | undefined;
   readonly encrypt: string | undefined;
   /** `encrypt_verify_incoming`. */

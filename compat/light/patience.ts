@@ -3,7 +3,7 @@ import { answerMsMax } from './protocol.ts';
 /** With the pause between heartbeats, this leaves 2 s to attach elsewhere before the host turns critical. */
 const patientMs = 6000;
 const slowMs = answerMsMax / 2;
-/** A move has helped once responses have been quick for so long. */
+/** A move has helped once responses have been quick for this long. */
 const calmMs = 10_000;
 
 /** How long an agent waits for its gateway. If the next gateway is slow too, then all are, and more moves only add to their load. */

@@ -92,7 +92,7 @@ export interface Peers extends RegionPeers {
 }
 
 export interface AttachRequest {
-  /** From the last attachment, or ''. Left out: the agent keeps no secret, and gets none. */
+  /** From the last attachment, or ''. If omitted: the agent keeps no secret, and gets none. */
   readonly secret?: string | undefined;
   /** For the listener for hosts: see host-keys.ts. */
   readonly keyProofs?: readonly string[] | undefined;
@@ -101,7 +101,7 @@ export interface AttachRequest {
   /** Needs `node:write`. */
   readonly token: string;
   readonly state: HostState;
-  /** The agent may have missed the events of so many milliseconds. */
+  /** The agent may have missed the events of this many milliseconds. */
   readonly missedMs: number;
   /** The agent has `verify_outgoing`, and reaches gateways over plain HTTP all the same. */
   readonly violatesTls?: boolean | undefined;
@@ -118,7 +118,7 @@ export interface HeartbeatRequest {
   readonly changes?: HostChanges | undefined;
   /** What the agent has answered by itself since the last heartbeat. */
   readonly responses?: readonly ResponseCount[] | undefined;
-  /** Of how many regions the host has chosen its own; 0 while it is choosing, or has taken refuge. */
+  /** The number of regions among which the host has chosen its own; 0 while it is choosing, or has failed over to another region. */
   readonly regions?: number | undefined;
   /** The shortest time of a heartbeat in this attachment, once there were a few. */
   readonly roundTripMs?: number | undefined;
@@ -149,7 +149,7 @@ export type Answer =
   | {
       readonly kind: 'attached';
       readonly id: string;
-      /** Of the state in the request. */
+      /** The entries of the request's state that are blocked. */
       readonly blocked: readonly Blocked[];
       /** The state in the request is not published yet, or not all of it: the next heartbeat repeats it. */
       readonly isPending: boolean;

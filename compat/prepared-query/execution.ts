@@ -81,9 +81,9 @@ export type Executed =
   | { readonly kind: 'unknown' }
   | { readonly kind: 'failed'; readonly status: 403 | 500; readonly message: string };
 
-/** Instances of services that are kept decoded. Guess. */
+/** Instances of services that are kept decoded. The value is an estimate. */
 const memoRowsMax = 100_000;
-/** The node that a distance is measured from is among the first so many, if distances are known at all. */
+/** The node that a distance is measured from is among the first this many, if distances are known at all. */
 const nearestLooked = 10;
 
 /** In the copy of a dead datacenter all checks stay passing. So a failover trusts only a younger one without asking. */

@@ -79,7 +79,7 @@ const operators: readonly (readonly string[])[] = [
 
 const levels = new Map(operators.flatMap((symbols, level) => symbols.map((symbol) => [symbol, level])));
 
-/** Deepest nesting of parentheses and operators: parsing is recursive. Guess. */
+/** Deepest nesting of parentheses and operators: parsing is recursive. The value is an estimate. */
 const depthMax = 100;
 
 const plainText = /[^$]+/y;

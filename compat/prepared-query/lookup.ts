@@ -25,7 +25,7 @@ interface Named {
 }
 
 interface Names {
-  /** Of the table when this was read. */
+  /** The index of the table when this was read. */
   readonly index: number;
   /** By lower-case name. */
   readonly exact: ReadonlyMap<string, Named>;

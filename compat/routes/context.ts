@@ -25,14 +25,14 @@ export interface GatewayFacts {
   readonly nodeName: string;
   readonly nodeId: string;
   readonly datacenter: string;
-  /** Left out: the datacenter. */
+  /** If omitted: the datacenter. */
   readonly primaryDatacenter?: string;
   /** Advertised IP address. */
   readonly address: string;
   readonly nodeMeta: Readonly<Record<string, string>>;
   readonly taggedAddresses: Readonly<Record<string, string>>;
   readonly locality?: { readonly region: string; readonly zone: string };
-  /** Left out: Consul's defaults. */
+  /** If omitted: Consul's defaults. */
   readonly autopilot?: Autopilot;
   /** Grapevine's own version. */
   readonly version: string;
@@ -69,7 +69,7 @@ export interface RouteContext {
   readonly newId: () => string;
   readonly freshness: FreshnessCheck;
   readonly scheduler: Scheduler;
-  /** Whether this gateway has ever had all the data of its datacenter. Left out: it has. */
+  /** Whether this gateway has ever had all the data of its datacenter. If omitted: it has. */
   readonly isComplete?: () => boolean;
   /** Resolves when it has, or after a time limit. Undefined while there is no gateway to fetch from. */
   readonly untilComplete?: () => Promise<void> | undefined;
@@ -84,7 +84,7 @@ export interface RouteContext {
   readonly space?: () => SpaceStatus;
   readonly keyChanges: KeyChanges;
   readonly sessions: SessionRenewals;
-  /** Left out: there is no other gateway. */
+  /** If omitted: there is no other gateway. */
   readonly sessionSearch?: SessionSearch;
   readonly preparedQueries: Pick<PreparedQueries, 'execute'>;
   readonly events: EventLog;

@@ -51,16 +51,16 @@ export interface Route<Context = RouteContext> {
   /** Exact (`/v1/txn`), or a prefix when it ends in a slash (`/v1/kv/`). */
   readonly path: string;
   readonly methods: Readonly<Partial<Record<Method, Handler<Context>>>>;
-  /** Left out: that of its section in table.ts. */
+  /** If omitted: that of its section in table.ts. */
   readonly family?: Family;
   /**
    * The replicated data that a GET shows. The handler runs only once this gateway has had all data, and after the freshness
-   * check. `null`: none. Left out: as its section in table.ts says.
+   * check. `null`: none. If omitted: as its section in table.ts says.
    */
   readonly reads?: ((request: ApiRequest) => readonly ReadScope[]) | null;
   /**
    * Consul's X-Consul-Index at this endpoint is an index of a Raft log: that of the datacenter that the request asks, or that of
-   * any datacenter, since Consul may forward the request. Left out: there is no index, or it is another kind of number. That of
+   * any datacenter, since Consul may forward the request. If omitted: there is no index, or it is another kind of number. That of
    * `/v1/event/list` is a hash. It is set in table.ts.
    */
   readonly raftIndex?: 'asked-datacenter' | 'any-datacenter';
@@ -79,7 +79,7 @@ export interface Route<Context = RouteContext> {
   readonly cached?: boolean;
   /** Its statuses 429 and 503 tell the health of a service or of the servers. They are results, and no refusals. */
   readonly statusShowsHealth?: true;
-  /** The right without which the endpoint is refused. Left out: its handler looks at permissions, or there are none to have. */
+  /** The right without which the endpoint is refused. If omitted: its handler looks at permissions, or there are none to have. */
   readonly guard?: Guard<Context>;
   /** The agent's recovery token does for it (`acl.tokens.agent_recovery`), also while Consul is silent. */
   readonly takesRecoveryToken?: boolean;

@@ -52,7 +52,7 @@ interface Serving {
   readonly isHomeSilent: boolean;
 }
 
-/** Instances that are kept decoded for DNS and prepared queries. Guess. */
+/** Instances that are kept decoded for DNS and prepared queries. The value is an estimate. */
 const memoRowsMax = 100_000;
 
 const listPath = '/v1/catalog/services';

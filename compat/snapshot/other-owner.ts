@@ -23,7 +23,10 @@ import { OpenArchive, SnapshotFailure, type Target } from './open-archive.ts';
 import { expectRoom, newWorkDirectory, removeWorkDirectory } from './work-directory.ts';
 
 const chunkBytes = 1024 * 1024;
-const [repeatMs, stepMsMax] = [5000, 3_600_000];
+/** A call without a reply is repeated after this time. */
+const repeatMs = 5000;
+/** The sender gives up a step after this time, and the receiver drops an idle restore. */
+const stepMsMax = 3_600_000;
 /** One attempt to catch up lasts `rpc_hold_timeout`, and a large catalog may need longer to arrive. */
 const catchUpAttempts = 8;
 

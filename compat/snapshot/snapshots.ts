@@ -43,7 +43,7 @@ export interface Unpacked {
 
 type Restorer = (unpacked: Unpacked) => Promise<readonly Restored[]>;
 
-/** So many locked keys are named. */
+/** This many locked keys are named. */
 const sparedMax = 1000;
 
 /** Saves and restores archives of a running gateway. Only one restore runs at a time. */

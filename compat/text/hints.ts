@@ -12,13 +12,13 @@ export const tlsNames = {
     serverName: '-tls-server-name',
     certificate: '-client-cert and -client-key',
   },
-  /** Of the gateway, in a command whose flags are Consul's. */
+  /** The flags that name the gateway, in a command whose ordinary flags name Consul. */
   to: {
     ca: '-to-ca-file or CONSUL_CACERT',
     serverName: 'CONSUL_TLS_SERVER_NAME',
     certificate: 'CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY',
   },
-  /** Of Consul, in a command whose flags are the gateway's. */
+  /** The flags that name Consul, in a command whose ordinary flags name the gateway. */
   from: {
     ca: '-from-ca-file',
     serverName: '-from-tls-server-name',

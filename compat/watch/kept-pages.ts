@@ -11,7 +11,7 @@ interface List {
   readonly readings: Set<Reading>;
 }
 
-/** More changed keys than this are not looked at while a list is read: nothing more of it is kept. Guess. */
+/** More changed keys than this are not looked at while a list is read: nothing more of it is kept. The value is an estimate. */
 const changedMax = 1000;
 
 /** A commit that changes more drops all pages: to find those of each key would delay everybody. */

@@ -9,7 +9,7 @@ export interface KeyChangesOptions {
   readonly collectedBelow: () => number;
   /** Whether there are other gateways in this datacenter. */
   readonly hasPeers: () => boolean;
-  /** Calls `work` after so many milliseconds. Returns a function that cancels it. */
+  /** Calls `work` after this many milliseconds. Returns a function that cancels it. */
   readonly after: (ms: number, work: () => void) => () => void;
   /** From 0 to 1. */
   readonly random: () => number;
@@ -17,7 +17,7 @@ export interface KeyChangesOptions {
   readonly rememberedMax?: number;
 }
 
-/** A follower hears something at least so often, in milliseconds: proxies close connections that are silent for a minute. */
+/** A follower hears something at least this often, in milliseconds: proxies close connections that are silent for a minute. */
 export const quietMsMax = 20_000;
 
 /** Tells followers which keys below their prefix have changed. */

@@ -38,10 +38,10 @@ export interface LiveQueriesOptions {
   readonly untilWhole?: (scopes: readonly ReadScope[]) => Promise<void> | undefined;
 }
 
-/** Estimated memory for an answer besides its body. Guess. */
+/** Estimated memory for an answer besides its body. The value is an estimate. */
 const overheadBytes = 1024;
 
-/** A body that is not in memory counts as this part of its length, since it takes room elsewhere. Guess. */
+/** A body that is not in memory counts as this part of its length, since it takes room elsewhere. The value is an estimate. */
 const storedShare = 1 / 64;
 
 /** The reads of the HTTP API, in a `Memo` of their rendered answers. A blocking query is a request that rejects the present one. */

@@ -38,7 +38,7 @@ export function autopilotDifferences(
   });
 }
 
-/** `1s` for `1000ms`, and for so many nanoseconds. */
+/** `1s` for `1000ms`, and for this many nanoseconds. */
 function usual(field: keyof Autopilot, value: unknown): unknown {
   if (typeof value === 'bigint') return Number(value);
   if (field !== 'LastContactThreshold' && field !== 'ServerStabilizationTime') return value;

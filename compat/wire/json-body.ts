@@ -182,7 +182,7 @@ class Scan {
   }
 }
 
-/** Has 1 at the index of each of its bytes. */
+/** A set of bytes: the array has 1 at the index of each member. */
 type ByteSet = Uint8Array;
 
 function byteSet(pattern: RegExp): ByteSet {

@@ -88,11 +88,11 @@ export interface ResponseCount {
 export interface Asker {
   /** An address or, URL-encoded, the node of a light agent. */
   readonly host: string;
-  /** The secret. '': the anonymous token. Left out: no token applies. */
+  /** The secret. '': the anonymous token. If omitted: no token applies. */
   readonly token?: string | undefined;
   /** For DNS: that of the DNS token. */
   readonly caller?: Caller | undefined;
-  /** Left out: it is no HTTP request, or a light agent has responded to it. */
+  /** If omitted: it is no HTTP request, or a light agent has responded to it. */
   readonly method?: string | undefined;
   readonly url?: string | undefined;
   /** This and `service` are URL-encoded. */
@@ -102,11 +102,11 @@ export interface Asker {
   readonly isNarrowed?: boolean | undefined;
   /** Of a DNS query for a service: the labels that may name a tag. */
   readonly tag?: string | undefined;
-  /** Of the key or service, if the request names one. */
+  /** The datacenter of the key or service, if the request names one. */
   readonly datacenter?: string | undefined;
   /** The response is a list without entries. */
   readonly isEmpty?: boolean | undefined;
-  /** Of a read of keys or of the catalog. */
+  /** Set for a read of keys or of the catalog. */
   readonly head?: ReadHead | undefined;
   /** Of a blocking query: the index that it waited from, and for how long. */
   readonly blocked?: { readonly index: string; readonly tookMs: number } | undefined;

@@ -47,10 +47,10 @@ export interface ServiceLinks {
 /** The parts that serve clients, without their listeners. */
 export type Services = Readonly<ReturnType<typeof openServices>>;
 
-/** Bytes of rendered results that are cached for the next client. The size is a guess. */
+/** Bytes of rendered results that are cached for the next client. The size is an estimate. */
 const memoBytesMax = 8 * 1024 * 1024;
 
-/** Bytes of pages of long lists that are kept until a key in them changes. The size is a guess. */
+/** Bytes of pages of long lists that are kept until a key in them changes. The size is an estimate. */
 const pagesBytesMax = 48 * 1024 * 1024;
 
 /** Makes the services and connects them, but starts none. A service gets one that is made after it as a function. */

@@ -35,9 +35,9 @@ export interface MigrationParts {
   readonly routeContext: () => RouteContext | undefined;
   /** Undefined: the state is in memory, and so is evidence. */
   readonly dataDir: string | undefined;
-  /** From 0 to 1. Left out: Math.random. */
+  /** From 0 to 1. If omitted: Math.random. */
   readonly random?: () => number;
-  /** The secret for redaction in reports. Left out: a random one. The simulator's runs must not differ by it. */
+  /** The secret for redaction in reports. If omitted: a random one. The simulator's runs must not differ by it. */
   readonly secret?: Uint8Array;
 }
 

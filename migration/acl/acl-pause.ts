@@ -23,7 +23,7 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 // Invariant: no timer lets a gateway forward again, since the import may have succeeded. After 30 s it asks the owner to end the pause.
 
 export const aclPauseOrder = z.strictObject({
-  /** The pause to end. Left out: one begins. */
+  /** The pause to end. If omitted: one begins. */
   end: z.string().max(128).optional(),
   /** Only checks that every gateway could take part. */
   dryRun: z.boolean().default(false),

@@ -42,11 +42,11 @@ interface Result {
   readonly isPartial: boolean;
 }
 
-/** A check takes about so long at most. With more tokens than fit in, the next one goes on with those that are left. */
+/** A check takes about this long at most. With more tokens than fit in, the next one goes on with those that are left. */
 export const checkMsMax = 120_000;
 /** The same for a check that accepts older results: a page waits for it. */
 const refreshMsMax = 3000;
-/** For so long an earlier result stands in for a token that a check has no time for. */
+/** For this long an earlier result stands in for a token that a check has no time for. */
 const resultMsMax = 10 * 60_000;
 /** A disagreement is checked again after this time, whatever age the caller accepts, because an operator may have fixed it. */
 const disagreementMsMax = 10_000;

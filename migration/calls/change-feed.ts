@@ -35,7 +35,7 @@ interface Listener {
 const tripsKept = 8;
 /** One round of replies to all gateways of other regions takes at most this, which is about 0.4 Mbit/s. */
 const farBytesMax = 96 * 1024;
-/** Of a change on the wire, without its names. */
+/** The size of a change on the wire, without its names. */
 const changeBytes = 130;
 /** How long a poll lets a writer's log arrive, and how long a gap is kept for the reads that are still being compared. */
 const [logWaitMs, gapKeptMs] = [2000, 30_000];

@@ -23,7 +23,7 @@ export const pauseReplySchema = z.object({
   /** Writes that were still under way when their time was over. */
   open: z.int().nonnegative(),
   head: logPosition,
-  /** Of the groups that the gateway leads. */
+  /** The log heads of the groups that the gateway leads. */
   groupHeads: headsSchema.optional(),
   highestIndex: z.number(),
   /** Whether the gateway had no pause under this id when it was asked. */

@@ -560,7 +560,7 @@ export const calls = {
             earlierMs: z.number().nonnegative(),
             /** It is a dual write, and `atMs` is when its client was answered. */
             isAcknowledged: z.boolean().optional(),
-            /** So many other versions may have been overwritten before replication saw them. */
+            /** This many other versions may have been overwritten before replication saw them. */
             unseen: z.int().nonnegative().optional(),
           }),
         )

@@ -44,7 +44,7 @@ import { isTree, mayChangeBelow, pathOf, treesOf, type WriteTarget } from '../co
 /** How long a refusal waits for rule D4, milliseconds. */
 const refreshMsMax = 250;
 
-/** In `dual`, how long a write waits to share a commit with others, milliseconds. Guess. */
+/** In `dual`, how long a write waits to share a commit with others, milliseconds. The value is an estimate. */
 const shareMsMax = 50;
 
 /** Keys of one write whose visibility is measured, at most. */

@@ -27,15 +27,15 @@ interface StoredEntry {
   readonly sinceMs: number;
 }
 
-/** Repairs that may wait. Guess. */
+/** Repairs that may wait. The value is an estimate. */
 const repairsMax = 100_000;
 
-/** `isOpen` searches the repairs for trees only up to this number. With more repairs, Consul is failing anyway. Guess. */
+/** `isOpen` searches the repairs for trees only up to this number. With more repairs, Consul is failing anyway. The value is an estimate. */
 const treesLookedAt = 256;
 
 /**
  * An intent goes to disk after one to two of these times, milliseconds. Most writes are stored by then. After an earlier crash,
- * replication finds the write like any other change at Consul. Guess.
+ * replication finds the write like any other change at Consul. The value is an estimate.
  */
 const unwrittenMs = 125;
 

@@ -1,6 +1,6 @@
 import type { WriteTarget } from '../consul/rules/write-target.ts';
 
-/** Writes of one target that may wait for each other. Guess. */
+/** Writes of one target that may wait for each other. The value is an estimate. */
 const waitingMax = 256;
 
 /** One mutex for each target of a write. Waiters get it in the order of their arrival. */

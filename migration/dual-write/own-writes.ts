@@ -3,7 +3,7 @@ import { isTree, keyTarget, pathOf, type WriteTarget } from '../consul/rules/wri
 
 /** How long a write is remembered. The copier is never later than this, unless it is paused. */
 const rememberedMs = 120_000;
-/** Guesses. */
+/** The values are estimates. */
 const writesMax = 100_000;
 const treesMax = 1000;
 

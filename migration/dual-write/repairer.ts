@@ -28,7 +28,7 @@ export interface RepairerOptions {
   readonly onRefreshed: (record: MirrorRecord) => void;
 }
 
-/** For each cause, so that many repairs of one cause do not keep the few of another waiting. Guess. */
+/** For each cause, so that many repairs of one cause do not keep the few of another waiting. The value is an estimate. */
 const limits = { perSecond: 50, burst: 25 };
 const atOnce = 4;
 const backoff = { firstMs: 500, ceilingMs: 60_000 };

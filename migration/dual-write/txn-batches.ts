@@ -4,15 +4,15 @@ import type { Clock } from '../../src/kernel/clock.ts';
 
 /** Operations in one batch: Consul takes 64 in a transaction, and the term key and its companions need some of them. */
 const opsMax = 60;
-/** Bytes of the operations in one batch; a larger write goes alone. Guess. */
+/** Bytes of the operations in one batch; a larger write goes alone. The value is an estimate. */
 const bytesMax = 128 * 1024;
 /**
  * How long a write waits for the previous transaction in order to share the next one, milliseconds. A nearby Consul finishes
  * within this time, and is slower with two transactions at once. For a distant Consul the wait is small beside the round trip.
- * Guess.
+ * The value is an estimate.
  */
 const waitMsMax = 4;
-/** Transactions of one group that are under way at a time. Guess. */
+/** Transactions of one group that are under way at a time. The value is an estimate. */
 const underWayMax = 32;
 
 interface Waiting {

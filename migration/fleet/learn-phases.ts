@@ -3,7 +3,7 @@ import type { Peers } from './peers.ts';
 import { ruleAt, type ReplicaPhases } from './replica-phases.ts';
 import { Task } from '../../src/kernel/task.ts';
 
-/** How long a gateway that just started waits to hear of the newest steps, milliseconds. Guess. */
+/** How long a gateway that just started waits to hear of the newest steps, milliseconds. The value is an estimate. */
 const waitMsMax = 5000;
 const lookMs = 200;
 

@@ -26,7 +26,7 @@ export interface PeersOptions {
   readonly lacksConsul?: () => boolean;
 }
 
-/** Gateways are also asked whenever a rule or the membership changes. Guess. */
+/** Gateways are also asked whenever a rule or the membership changes. The value is an estimate. */
 const everyMs = 2000;
 
 /** What each gateway of the fleet last reported about its migration. */

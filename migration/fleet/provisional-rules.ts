@@ -3,7 +3,7 @@ import type { PhaseRule } from '../../src/state/migration/phases.ts';
 import type { GatewayPort } from '../ports/gateway-port.ts';
 import { ruleAt, type PhaseFacts } from './replica-phases.ts';
 
-/** Rows that are searched for data of this fleet's own. Guess. */
+/** Rows that are searched for data of this fleet's own. The value is an estimate. */
 const rowsMax = 10_000;
 
 /**

@@ -2,7 +2,7 @@ import type { CatalogReverseReplication } from '../reverse/catalog/catalog-rever
 import type { Copier, Phases } from '../ports/parts.ts';
 import type { Peers } from './peers.ts';
 
-/** How far the clocks of two gateways may be apart, microseconds. Guess, far above what they are. */
+/** How far the clocks of two gateways may be apart, microseconds. The value is an estimate, far above what they are. */
 const skewUs = 60_000_000;
 
 /**

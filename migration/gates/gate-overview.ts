@@ -43,7 +43,7 @@ export interface Overview {
   readonly rules: readonly RuleOverview[];
 }
 
-/** How long a response is given again, since many pages may ask. Milliseconds. Guess. */
+/** How long a response is given again, since many pages may ask. Milliseconds. The value is an estimate. */
 const keptMs = 3000;
 /** Comparing with Consul's verdicts takes several requests for each token. */
 const verdictsKeptMs = 5 * 60_000;

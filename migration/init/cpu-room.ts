@@ -6,7 +6,7 @@ import { textOf } from '../swap/processes.ts';
 /** In cores, as means over the measurement. */
 export interface CpuUse {
   readonly consul: number;
-  /** Of the cores on which Consul may run. */
+  /** The idle part of the cores on which Consul may run. */
   readonly free: number;
   readonly cores: number;
 }

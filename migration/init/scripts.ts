@@ -24,7 +24,7 @@ export interface ScriptBasis {
   readonly hasAcls: boolean;
   /** What the operator gave as -token-file. */
   readonly tokenFile: string | undefined;
-  /** Of the migration token. */
+  /** The accessor ID of the migration token. */
   readonly accessor: string | undefined;
 }
 

@@ -19,7 +19,10 @@ import { Keeper } from './keeper.ts';
 import { opsToKeep } from './rules/lock-ops.ts';
 
 const keysPerRound = 64;
-const [delayRetryMs, retryMs] = [250, 5000];
+/** The pause before a lock is tried again that was delayed. */
+const delayRetryMs = 250;
+/** The pause after a round that failed. */
+const retryMs = 5000;
 const empty = { value: new Uint8Array(), flags: 0n };
 
 /**

@@ -59,7 +59,7 @@ export interface SessionPairs extends SessionStrategy, MigrationPart<PartsStatus
   readonly ending: number;
 }
 
-/** The pause after trouble, or after a list that proves nothing. Guess. */
+/** The pause after trouble, or after a list that proves nothing. The value is an estimate. */
 const pauseMs = 1000;
 
 /**

@@ -10,7 +10,7 @@ import type { DatacenterRow, StatusBody } from '../status.ts';
 import { sessionsProblem } from './finish.ts';
 import { isFinishedStatus } from './run-steps.ts';
 
-/** The longest time for which another datacenter delays the status. Guess. */
+/** The longest time for which another datacenter delays the status. The value is an estimate. */
 const answerMsMax = 3000;
 
 /** An unknown lag is infinite in this datacenter's status, and null in the JSON of another. */

@@ -8,7 +8,7 @@ import { isPrefixed } from '../consul/rules/gateway-nodes.ts';
 import { readUnswapped } from '../gates/left-behind.ts';
 
 const namesMax = 1000;
-/** Pages ask every second, and Consul's list of members has 300 bytes for each host. Guess. */
+/** Pages ask every second, and Consul's list of members has 300 bytes for each host. The value is an estimate. */
 const keptMsPerHost = 1;
 /** `migrate status` must respond even if Consul hangs. */
 const answerMsMax = 1000;

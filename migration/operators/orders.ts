@@ -15,7 +15,7 @@ export const panicOrder = z.strictObject({
 });
 export const verifyOrder = z.strictObject({
   prefix: prefixSchema.default(''),
-  /** Left out: keys, and where the prefix is empty the catalog as well while it is moved. */
+  /** If omitted: keys, and where the prefix is empty the catalog as well while it is moved. */
   kind: kindSchema.optional(),
 });
 export type VerifyOrder = z.infer<typeof verifyOrder>;

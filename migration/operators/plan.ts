@@ -114,7 +114,7 @@ export interface PlanProgress {
 /** A line of `Plan.blind`. */
 export interface BlindSpot {
   readonly text: string;
-  /** Left out: it is about keys, the catalog or Consul itself. `denied`: the token lacks `query:read`. */
+  /** If omitted: it is about keys, the catalog or Consul itself. `denied`: the token lacks `query:read`. */
   readonly queries?: 'denied' | 'incomplete' | undefined;
 }
 

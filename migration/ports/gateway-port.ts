@@ -14,7 +14,7 @@ export interface GatewayPort {
   readonly nodeId: string;
   readonly nodeName: string;
   readonly datacenter: string;
-  /** As configured. Left out: its own. */
+  /** As configured. If omitted: its own. */
   readonly primaryDatacenter?: string | undefined;
   /** The replicated and local registers of this gateway. */
   readonly view: ReadView;
@@ -26,9 +26,9 @@ export interface GatewayPort {
   gateways(): readonly GatewayMember[];
   /** Returns a function that stops it. */
   onGatewaysChanged(listener: () => void): () => void;
-  /** Tells the copier, which may have no clients itself, that those of this gateway are slow. Left out: gateways do not tell. */
+  /** Tells the copier, which may have no clients itself, that those of this gateway are slow. If omitted: gateways do not tell. */
   readonly slowClients?: { tell(areSlow: boolean): void; areAnywhere(): boolean };
-  /** The gateways of other datacenters. Left out: there are none. */
+  /** The gateways of other datacenters. If omitted: there are none. */
   readonly wan?: WanPort;
   /** The transport for calls/calls.ts. Use `ask`, which validates the reply. */
   call(nodeName: string, topic: string, body: unknown, waitMs: number): Promise<unknown>;
@@ -105,7 +105,7 @@ export interface SourceSettings {
   readonly timeoutMs: number;
   /** Whether the gateway's own requests only read: it is a trial. Those of clients are forwarded all the same. */
   readonly isReadOnly?: boolean;
-  /** How long an address may be silent before it is probed, if there are others, milliseconds. Left out: 750. */
+  /** How long an address may be silent before it is probed, if there are others, milliseconds. If omitted: 750. */
   readonly noticeMs?: number;
   /** Whether Consul is on this machine, and requests wait while it restarts. Its address may change then. */
   readonly awaitsRestart?: () => boolean;

@@ -35,7 +35,7 @@ export interface Phases {
 export interface MigrationSettings {
   /** Undefined: this gateway has no `migration.source`, and refuses requests that Consul would answer. */
   readonly source: SourceSettings | undefined;
-  /** This gateway's. Left out: Consul's defaults. */
+  /** This gateway's. If omitted: Consul's defaults. */
   readonly autopilot?: Autopilot;
   /** The identity of Consul, in place of one that is made of its servers. */
   readonly sourceId: string | undefined;
@@ -56,7 +56,7 @@ export interface MigrationSettings {
   readonly bypassWindowMs: number;
   /** Whether the configuration in force sets a key, such as `dns_config.only_passing`. */
   readonly isSet: (key: string) => boolean;
-  /** `grapevine.small_index_prefixes`, as it is after the last reload. Left out: none. */
+  /** `grapevine.small_index_prefixes`, as it is after the last reload. If omitted: none. */
   readonly smallIndexPrefixes?: () => readonly string[];
   /** As `apiPortsOf`. Undefined: the gateway is no server, so `consul.service.consul` does not name it. */
   readonly apiPorts?: readonly string[] | undefined;
@@ -156,7 +156,7 @@ export interface CompareOptions {
   readonly waitMs: number;
   /** Writes are paused, so only what has changed since the last call is read. */
   readonly isPaused?: boolean;
-  /** The names of all gateways, which record their clients' writes from this call on. Left out: some do not take part. */
+  /** The names of all gateways, which record their clients' writes from this call on. If omitted: some do not take part. */
   readonly gateways?: readonly string[] | undefined;
 }
 
@@ -219,7 +219,7 @@ export interface ObservedRead {
   /** Content-Encoding of the body; left out: none. */
   readonly encoding?: string;
   readonly tookMs: number;
-  /** When the client was answered (monotonic). Left out: now. */
+  /** When the client was answered (monotonic). If omitted: now. */
   readonly endedMs?: number;
   /** Content-Type; left out: not known. */
   readonly contentType?: string;

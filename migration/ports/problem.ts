@@ -18,7 +18,7 @@ export const problemKinds = Object.keys(summaries) as readonly (keyof typeof sum
 /** The data of a problem. It stands beside the text. */
 export interface Cause {
   readonly kind: keyof typeof summaries;
-  /** The keys that the text names, or that it names nodes and services. Left out: it quotes an error, and so may name anything. */
+  /** The keys that the text names, or that it names nodes and services. If omitted: it quotes an error, and so may name anything. */
   readonly names?: readonly string[] | 'catalog' | undefined;
   /** How many entries have the problem. */
   readonly count?: number | undefined;

@@ -15,7 +15,7 @@ export interface Loss {
   readonly deletes: readonly string[];
   /** How many entries are new at Consul. A queue, whose keys come and go, does not trip the breaker. */
   readonly creates: number;
-  /** How many keys this replica has in the leaf. Left out: the entries are not those of one leaf. */
+  /** How many keys this replica has in the leaf. If omitted: the entries are not those of one leaf. */
   readonly live?: number;
 }
 

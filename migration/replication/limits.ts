@@ -9,7 +9,7 @@ export interface ReplicationLimits {
   readonly waitMs: number;
   /** The least time between two looks at a part. Several changes within it are read at once. */
   readonly restMs: number;
-  /** The longest rest of a part that the gateways' own writes keep waking. A direct write to that part waits so long. */
+  /** The longest rest of a part that the gateways' own writes keep waking. A direct write to that part waits this long. */
   readonly ownRestMs: number;
   /** How soon a part is read again after a response that did not show everything. */
   readonly doubtMs: number;
@@ -53,7 +53,7 @@ export const defaultReplicationLimits: ReplicationLimits = {
 /** With a longer rest, a large service that changes all the time would turn the gates for lag red. */
 const restMsMax = 2000;
 
-/** How long a part rests after a look that has read so many bytes. */
+/** How long a part rests after a look that has read this many bytes. */
 export function restAfter(bytes: number, { restMs, pollBytesPerSecond }: ReplicationLimits): number {
   return Math.max(restMs, Math.min(restMsMax, (1000 * bytes) / pollBytesPerSecond));
 }

@@ -20,7 +20,7 @@ import { slowdownOf, stalenessChangesOf } from './staleness-metrics.ts';
 
 const diffSchemaName = 'readconsistency-diff/1';
 
-/** For so long after a light agent has attached, the Consul agent that it replaces may still write. */
+/** For this long after a light agent has attached, the Consul agent that it replaces may still write. */
 const swapMsMax = 5000;
 /** These metrics are shown only if they are worse. */
 const research = /^(not-linearizable|gamma|missed-wakes)/;

@@ -7,7 +7,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 
 const bytesPerValueMin = 8;
 const bytesPerObjectMin = 50;
-/** So many values are accepted however short they are. */
+/** This many values are accepted however short they are. */
 const alwaysAllowed = 500_000;
 
 /** Parses the JSON of a report, or of a file that goes with one. The error is one line that says what is wrong. */

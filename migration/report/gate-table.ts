@@ -6,7 +6,7 @@ import type { GateLimits, Thresholds } from './thresholds.ts';
 // The rows of ../gates/table.ts that need nothing but a report, which may be a saved one. There they are named `report-NAME`.
 
 export interface ReportRow extends Omit<GateRow, 'steps'> {
-  /** Left out: only the cutover. */
+  /** If omitted: only the cutover. */
   readonly steps?: GateRow['steps'];
   readonly judge: judges.ReportJudge;
   readonly limits?: readonly (keyof GateLimits)[];
@@ -14,7 +14,7 @@ export interface ReportRow extends Omit<GateRow, 'steps'> {
   readonly inStepsAs?: string;
   /**
    * For `report diff`: the likely cause of the gate turning red, and whether another metric judges its figure (`rate`: also in a
-   * short window). Left out: the gate is about the evidence, so red means that a report proves less, and not that clients get less.
+   * short window). If omitted: the gate is about the evidence, so red means that a report proves less, and not that clients get less.
    * Null: the diff leaves the gate to metrics of its own.
    */
   readonly diff?: { readonly cause: string; readonly judgedAs?: 'rate' | 'figure' } | null;

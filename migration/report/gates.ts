@@ -340,7 +340,7 @@ interface Ceiling {
   readonly remedy: string;
   /** When the figure last rose, if it counts only what is recent. */
   readonly lastAt?: string | undefined;
-  /** For how long it counts. Left out: ten minutes. */
+  /** For how long it counts. If omitted: ten minutes. */
   readonly countsMs?: number | undefined;
 }
 

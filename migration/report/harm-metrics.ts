@@ -16,7 +16,7 @@ interface Figure {
   readonly text: (value: number) => string;
   /** A figure has changed if it differs by at least this much, and by at least the factor `timesMin`. */
   readonly changeMin: number;
-  /** Left out: a rise means less evidence, and no harm. The figure is then unknown, and never better or worse. */
+  /** If omitted: a rise means less evidence, and no harm. The figure is then unknown, and never better or worse. */
   readonly cause?: string | ((after: Report) => string);
 }
 

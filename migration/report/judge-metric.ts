@@ -28,14 +28,14 @@ export type Metric = {
   readonly isMinor: boolean;
 };
 
-/** What a judge says of a metric. Left out: `why` is empty, and the metric is neither absent nor minor. */
+/** What a judge says of a metric. If omitted: `why` is empty, and the metric is neither absent nor minor. */
 export type Judged = Omit<Metric, 'why' | 'isAbsent' | 'isMinor'> & Partial<Metric>;
 export type Judgement = Omit<Judged, 'name' | 'title'>;
 
 export interface RateRules {
   /** A smaller change of a rate does not count. */
   readonly changeMin: number;
-  /** A rate is the same where its change is known as exactly as this. Left out: `changeMin`. */
+  /** A rate is the same where its change is known as exactly as this. If omitted: `changeMin`. */
   readonly sameMax?: number;
 }
 

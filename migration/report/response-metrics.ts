@@ -29,9 +29,9 @@ import { predictedMs, slowdownOf } from './staleness-metrics.ts';
 interface Harm {
   readonly name: string;
   readonly isHit: IsHit;
-  /** What counts in the first window. Left out: the same. */
+  /** What counts in the first window. If omitted: the same. */
   readonly wasHit?: IsHit;
-  /** The responses among which it is counted. Left out: all. */
+  /** The responses among which it is counted. If omitted: all. */
   readonly among?: IsHit;
   readonly riseMin: number;
   /** Whether a rise counts only if the first window says what is usual. */

@@ -14,9 +14,9 @@ export interface RunFacts {
   readonly timeline: number;
   /** The rules in force. */
   readonly rules: readonly RuleFacts[];
-  /** The one rule that the report is about. Left out: all rules. */
+  /** The one rule that the report is about. If omitted: all rules. */
   readonly scope?: { readonly of: string; readonly prefix: string };
-  /** Left out: all time. */
+  /** If omitted: all time. */
   readonly window?: {
     readonly kind: 'current' | 'chosen';
     /** Whether it ends before `atMs`. */
@@ -24,9 +24,9 @@ export interface RunFacts {
     /** Those that concern the report. */
     readonly restarts: readonly WindowRestart[];
   };
-  /** Whether the name of a key or catalog entry is shown in clear. Left out: none is. */
+  /** Whether the name of a key or catalog entry is shown in clear. If omitted: none is. */
   readonly mayReveal?: (of: string, name: string) => boolean;
-  /** How many keys the compared rules have. Left out: not known. */
+  /** How many keys the compared rules have. If omitted: not known. */
   readonly keys?: number;
   /** All gateways that have not left. */
   readonly gateways: readonly { id: string; name: string; region: string; version: string; alive: boolean }[];
@@ -54,7 +54,7 @@ export interface RuleFacts {
   readonly step: number;
   readonly term: number;
   readonly sinceMs: number;
-  /** No time before this counts toward the length of its window. Left out: any may. */
+  /** No time before this counts toward the length of its window. If omitted: any may. */
   readonly comparedSinceMs?: number;
   readonly reason: string;
 }

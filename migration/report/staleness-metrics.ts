@@ -21,6 +21,7 @@ import type { SubjectChanges } from './subjects/subject-metrics.ts';
  * half of it: above 200 ms now with above 100 ms then. So a small shift across a threshold does not count.
  */
 const delaysMs = Array.from({ length: 20 }, (_, step) => 100 * Math.SQRT2 ** step);
+/** The bounds of `slowdownOf`: a smaller factor counts as none, and a larger one is capped. */
 const [slowdownMin, slowdownMax] = [1.25, 8];
 /** Gateways with a shorter round trip are at one site. */
 const farMs = 10;

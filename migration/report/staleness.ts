@@ -47,7 +47,7 @@ export function staleRate(times: NonNullable<Report['histograms']>['staleness'],
   };
 }
 
-/** Of a sample, it spans the ranks that the quantile may have, at 95 %. */
+/** The range of a quantile. For a sample, it spans the ranks that the quantile may have, at 95 %. */
 export function quantileRange(times: Bounded, q: number): Range {
   const n = effectiveCount(times);
   const [from, to] = times.excess && q < 1 ? wilson95(q * n, n) : [q, q];

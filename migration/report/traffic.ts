@@ -2,7 +2,7 @@ import { count } from '../../compat/text/format.ts';
 import type { Report } from './model.ts';
 import type { GateLimits } from './thresholds.ts';
 
-/** For so long a late copy counts against a step. */
+/** For this long a late copy counts against a step. */
 export const recentMs = 600_000;
 const dayMs = 86_400_000;
 /** What zero of n reads leaves possible, as a number of reads (Wilson, 95 %, rounded up). */

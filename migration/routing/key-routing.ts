@@ -19,7 +19,7 @@ export function routingOfKey(phases: Pick<Phases, 'ofKey'>, key: string): KeyRou
   return { rules: [rule], authority: authorityOf(rule.phase), reader: readerOf(rule.phase) };
 }
 
-/** Of all keys below a prefix. */
+/** The routing of all keys below a prefix. */
 export function routingBelow(phases: Phases, prefix: string): KeyRouting {
   const rules = phases.under(prefix);
   const others: readonly Side[] = phases.ofKey(prefix) === undefined ? ['here'] : [];

@@ -96,7 +96,7 @@ function decodeItems(text: string): Result<readonly JsonValue[], string> {
   return parsed.ok && Array.isArray(parsed.value) ? ok(parsed.value) : err('expected an array');
 }
 
-/** The body is sent in slices that cover at most so many keys or characters. */
+/** The body is sent in slices that cover at most this many keys or characters. */
 const [sliceKeys, sliceLength] = [128, 64 * 1024];
 
 /** The body of `?recurse` or `?keys`. */

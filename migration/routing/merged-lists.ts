@@ -23,7 +23,7 @@ interface ListIndex {
   readonly here: number;
 }
 
-/** List indexes that are remembered. A query with a forgotten one is answered at once. Guess. */
+/** List indexes that are remembered. A query with a forgotten one is answered at once. The value is an estimate. */
 const remembered = { maxSize: 10_000, sizeCalculation: () => 1 };
 
 /**

@@ -5,7 +5,7 @@ interface Round<Result> {
   hasBegun: boolean;
 }
 
-/** A round waits at most so long for the one before it. */
+/** A round waits at most this long for the one before it. */
 const waitMsMax = 100;
 
 /**

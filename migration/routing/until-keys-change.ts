@@ -6,7 +6,7 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 
 export interface WatchedKeys {
   readonly prefix: string;
-  /** Which keys below the prefix count. Left out: only the key that equals it. */
+  /** Which keys below the prefix count. If omitted: only the key that equals it. */
   readonly counts?: ((key: string) => boolean) | undefined;
   /** An index of this gateway. */
   readonly index: number;

@@ -127,17 +127,20 @@ export type MoveOutcome =
       readonly pausedMs: number;
     };
 
-/** How long writes stay paused after a step, until all gateways have received it, milliseconds. Guess. */
+/** How long writes stay paused after a step, until all gateways have received it, milliseconds. The value is an estimate. */
 export const learnMs = 1000;
 /** How long the work before the write pause may take, milliseconds. A million keys take more than a minute. */
 const prepareMs = 300_000;
-/** The part of a write pause that is kept for the step itself, milliseconds. Guess. */
+/** The part of a write pause that is kept for the step itself, milliseconds. The value is an estimate. */
 const stepMs = 100;
 /** The longest write pause that gateways accept, milliseconds. */
 const pauseMsLimit = 10_000;
 /** How much longer writes may stay paused once the term key is raised, for the reset of that key after an abort. */
 const resetMs = 5000;
-/** No gateway restarts and accepts writes in less than this time, milliseconds. Guess, below the times that were observed. */
+/**
+ * No gateway restarts and accepts writes in less than this time, milliseconds. The value is an estimate, below the times that were
+ * observed.
+ */
 const restartMs = 500;
 
 /** A step that fails after this share of its write pause has run out of time. Timers may fire a little early. */

@@ -65,7 +65,7 @@ export interface StepReport {
   /** Gateways that have not applied the step yet, and why. */
   readonly waitingFor: readonly LateGateway[];
   readonly message: string;
-  /** Of a step that was called off. */
+  /** Why the step was called off, if it was. */
   readonly cause?: Cause;
   /** How long writes were paused; null: they were not. */
   readonly heldMs: number | null;
@@ -101,7 +101,7 @@ const stageTexts: Readonly<Record<MoveStage, string>> = {
 
 /** How long a step waits for the keeper, milliseconds. Consul may be down. */
 const keeperMs = 2000;
-/** How much faster one machine's clock may run than another's. Guess, far above real drift. */
+/** How much faster one machine's clock may run than another's. The value is an estimate, far above real drift. */
 const clockDrift = 0.1;
 
 export interface StepCoordinatorParts extends GateFactParts {

@@ -8,7 +8,10 @@ import { sudoText } from './user.ts';
 // An agent of Consul that starts after the migration, from an old image or on a host that was down. It finds no servers, so it has
 // no sessions, and with ACLs it cannot even be asked to leave. Its registrations are in its files, where the light agent reads them.
 
-const [deathMsMax, lookMs] = [10_000, 20];
+/** How long the killed agent may take to close its port. */
+const deathMsMax = 10_000;
+/** How often the port is checked meanwhile. */
+const lookMs = 20;
 
 /** For an agent that knows no servers: whether it will never need any again. */
 export async function isOutlived({ gateways, tokens }: Sides): Promise<boolean> {

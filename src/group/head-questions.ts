@@ -13,7 +13,7 @@ interface Question {
 export class HeadQuestions {
   readonly #server: Server;
   #waiting: Question[] = [];
-  /** Of the last message. It begins at random, so that an answer to an earlier run of the process fits no question. */
+  /** The id of the last message. It begins at random, so that a reply to an earlier run of the process fits no question. */
   #id: number;
   #repeatMs = 0;
 

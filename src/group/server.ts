@@ -18,7 +18,7 @@ export interface GroupOptions {
   readonly multiplier?: number;
 }
 
-/** For so long a server tells its leader of a slow flush. */
+/** For this long a server tells its leader of a slow flush. */
 const slowDiskMemoryMs = 5000;
 
 /** What a server has in every role. Its vote and its slot change only together with their stored copies. */

@@ -1,6 +1,6 @@
 import type { EventLoop } from './scheduler.ts';
 
-/** While connections keep arriving, up to so many rounds in a row only accept them. */
+/** While connections keep arriving, up to this many rounds in a row only accept them. */
 const acceptingRoundsMax = 64;
 
 /**

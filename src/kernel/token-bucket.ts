@@ -34,7 +34,7 @@ export class TokenBucket {
     return this.#msToEarn(1 - this.balance(nowMs));
   }
 
-  /** The time from which `tryTake` grants so many tokens. */
+  /** The time from which `tryTake` grants this many tokens. */
   readyMs(tokens: number): number {
     return this.#atMs + this.#msToEarn(Math.min(tokens, this.#burst) - this.#tokens);
   }

@@ -44,7 +44,7 @@ export interface MachineOptions {
   readonly now: Instant;
   /** How long a request waits for the owner of a zone. */
   readonly ownerWaitMs: number;
-  /** Left out: `defaultGroupSettings`. */
+  /** If omitted: `defaultGroupSettings`. */
   readonly groups?: GroupSettings;
   /** Milliseconds of a session's TTL, such as "15s"; 0 when the text is empty. */
   readonly ttlMsOf: (ttl: string) => number;
@@ -54,7 +54,7 @@ export interface MachineOptions {
   readonly persist: (members: PersistMembers) => void;
   /** Set where the caller drives `GatewayMachine.large`. Otherwise large commands are decided like all others. */
   readonly postponesLarge?: boolean;
-  /** How long unneeded logs stay once all members have agreed to their removal. Left out: 30 days. */
+  /** How long unneeded logs stay once all members have agreed to their removal. If omitted: 30 days. */
   readonly logRemovalWaitMs?: number;
   /** Why a gateway may not join this pool; undefined when it may. */
   readonly refuses?: (facts: MemberFacts) => string | undefined;
@@ -121,7 +121,7 @@ export type Input =
       readonly pool: Pool;
       readonly to: Endpoint;
       readonly id: number;
-      /** Of the call. */
+      /** The service that the call is for. */
       readonly service?: CallService;
       readonly result: CallResult;
     };

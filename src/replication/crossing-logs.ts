@@ -2,7 +2,7 @@ import type { OriginId } from '../crdt/log-entry.ts';
 
 /** A fetcher announces itself about every second. After its end, a new gateway can take seconds before it serves others. */
 const fetchingMs = 15_000;
-/** For so long after a log's next entry was pushed, the following ones are taken to be on the link. */
+/** For this long after a log's next entry was pushed, the following ones are taken to be on the link. */
 const pushingMs = 1000;
 
 /**

@@ -32,7 +32,7 @@ interface Deferred {
 
 const deferredBytesMax = 8 << 20;
 
-/** So many bytes of entries wait for a gap in their log, and are then merged in one step: half of a group's largest batch. */
+/** This many bytes of entries wait for a gap in their log, and are then merged in one step: half of a group's largest batch. */
 const orderedBytesMax = 512 << 10;
 /** Nothing waits for an older gap. No gateway may have its entries any more. */
 const gapMsMax = 5000;
@@ -42,7 +42,7 @@ const retryEveryMs = 30_000;
 
 /** What became of entries of one origin. */
 export interface Applied {
-  /** Of the origin in `OriginTable`. */
+  /** The row of the origin in `OriginTable`. */
   readonly row: number;
   /** The entries that were new here: merged, deferred, or superseded. They are to be forwarded. */
   readonly fresh: readonly EntryBody[];
@@ -150,7 +150,7 @@ export class EntryApplier {
     return [...resolved.keys()].map((origin) => this.#refreshed(origin));
   }
 
-  /** Has the next `retryDeferred` begin with the first entry again. */
+  /** Makes the next `retryDeferred` begin with the first entry again. */
   restartRetry(): void {
     this.#untried = [];
   }

@@ -1,11 +1,11 @@
 import type { EntryBody } from './message-parts.ts';
 import { bodyBytes, packetBytes } from './sizes.ts';
 
-/** A narrow link's queue has room for so many bytes, and repeating them costs little. */
+/** A narrow link's queue has room for this many bytes, and repeating them costs little. */
 const promptBytesMax = 16 << 10;
 /** Urgent entries share the stream of requests, so fewer of them may be ahead of a request. */
 const [bulkBytesMax, urgentBytesMax] = [1 << 20, 256 << 10];
-/** A flow that delivers nothing for so long has stopped. Bulk entries may also wait behind the pages of a sync. */
+/** A flow that delivers nothing for this long has stopped. Bulk entries may also wait behind the pages of a sync. */
 const [bulkStallMs, urgentStallMs] = [10_000, 2000];
 
 /**

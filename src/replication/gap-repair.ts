@@ -42,15 +42,15 @@ const broadcastMs = 150;
 /** How much longer members wait than their region's root: it asks over the WAN once for all of them. */
 const waitForRootMs = 250;
 const waitMsMax = 5000;
-/** After so many attempts nobody seems to have the entries, and they are asked for seldom. */
+/** After this many attempts nobody seems to have the entries, and they are asked for seldom. */
 const frequentAttempts = 20;
 /** More missing seqs than this are fetched by a sync. */
 const wantSeqsMax = 256;
 /** The same limit while bridges fetch what was missed during a partition. */
 const wantSeqsMaxAfterPartition = 16;
-/** So many missing seqs are asked for even during a sync, while entries wait for a grant. */
+/** This many missing seqs are asked for even during a sync, while entries wait for a grant. */
 const shortLogSeqsMax = 16;
-/** After so many partial answers the entries are taken to be large, and are fetched by a sync, too. */
+/** After this many partial answers the entries are taken to be large, and are fetched by a sync, too. */
 const partialAnswersMax = 3;
 /** How long another member of the region has to fetch many missing entries from afar, before this one does. */
 const neighbourFetchMs = 700;

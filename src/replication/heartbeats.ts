@@ -1,15 +1,15 @@
 import type { Instant } from '../kernel/instant.ts';
 import type { Topology } from './topology.ts';
 
-/** The interval grows with the number of senders that a region's hub must hear, within these bounds. Guesses. */
+/** The interval grows with the number of senders that a region's hub must hear, within these bounds. The values are estimates. */
 const everyMsMin = 1000;
 const everyMsMax = 10_000;
 const perSenderMs = 45;
-/** The heads of so many groups fit on every probe. */
+/** The heads of this many groups fit on every probe. */
 const fewGroups = 3;
 /** Heads of groups in one packet. */
 const groupsMax = 15;
-/** In a region of at most so many gateways, each can afford to tell all others. */
+/** In a region of at most this many gateways, each can afford to tell all others. */
 const fewNeighbours = 8;
 
 export interface Heartbeat {
@@ -17,7 +17,7 @@ export interface Heartbeat {
   readonly to: string;
   /** The regions to claim something of. */
   readonly regions: readonly string[];
-  /** Ids of the groups whose heads it carries. Left out: some heads in turn. */
+  /** Ids of the groups whose heads it carries. If omitted: some heads in turn. */
   readonly groups?: readonly string[];
 }
 

@@ -36,7 +36,7 @@ const rtoMsMax = 4000;
 const rttMsMax = 10_000;
 
 /**
- * After two losses in a row, other relays are preferred for so long. By then membership knows whether the peer is alive.
+ * After two losses in a row, other relays are preferred for this long. By then membership knows whether the peer is alive.
  */
 const avoidMs = 3000;
 const failuresUntilAvoided = 2;

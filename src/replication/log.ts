@@ -56,7 +56,7 @@ export interface Page {
   readonly rows: readonly DottedRecord[];
   /**
    * `collectedBelow` of the replica that read the page. A register with a higher stamp that the page lacks was lost
-   * there, not deleted, and stays elsewhere. Left out: nothing counts as deleted.
+   * there, not deleted, and stays elsewhere. If omitted: nothing counts as deleted.
    */
   readonly collectedBelow?: number;
   /** The reader's marks (collected.ts). Only the last page has them. */
@@ -90,7 +90,7 @@ export interface ReplicatedLog {
    * `isInOrder`: each earlier entry of its log is merged, or is superseded and will count as seen in this transaction.
    */
   merge(entry: LogEntry, now: Instant, isInOrder?: boolean): MergeResult;
-  /** Whether this entry should wait a few seconds for the earlier ones of its log. Left out: none should. */
+  /** Whether this entry should wait a few seconds for the earlier ones of its log. If omitted: none should. */
   prefersOrder?(entry: LogEntry, now: Instant): boolean;
   /** Whether `merge` would defer this entry now. */
   wouldDefer(entry: LogEntry): boolean;

@@ -100,7 +100,7 @@ export interface Head {
 export interface RegionClaim {
   /** Hash of the region's name. */
   readonly region: number;
-  /** Of the seqs seen of the members' logs. */
+  /** A digest of the seqs that the sender has seen of the members' logs. */
   readonly digest: number;
   /** The sender had everything that they had written this long ago. */
   readonly ageMs: number;

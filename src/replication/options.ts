@@ -16,15 +16,15 @@ export interface ReplicationOptions {
   readonly self: Self;
   /** From 0 up to, not including, 1. */
   readonly random: () => number;
-  /** Entries of a class with a name are urgent: they pass a burst of other entries on a link. Left out: none is. */
+  /** Entries of a class with a name are urgent: they pass a burst of other entries on a link. If omitted: none is. */
   readonly classOf?: (entry: EntryBody) => string;
   readonly timing?: Partial<ReplicationTiming>;
   /** Monotonic clock now. */
   readonly nowMs: number;
   /**
-   * A clock reading above every stamp of earlier runs on this database. Left out: no entries lost since are looked for.
+   * A clock reading above every stamp of earlier runs on this database. If omitted: no entries lost since are looked for.
    */
   readonly startStamp?: number;
-  /** Whether this replica has ever had everything. Until then it syncs often, and serves no sync. Left out: it has. */
+  /** Whether this replica has ever had everything. Until then it syncs often, and serves no sync. If omitted: it has. */
   readonly isComplete?: () => boolean;
 }

@@ -52,7 +52,7 @@ export class OriginTable {
     return this.#origins.length;
   }
 
-  /** Of everything that was seen; unsigned 32 bits. */
+  /** A digest of everything that was seen; unsigned 32 bits. */
   get digest(): number {
     return this.#digest >>> 0;
   }

@@ -47,7 +47,7 @@ interface Queue {
 
 const trafficClasses = ['write', 'repair', 'resync'] as const;
 
-/** Bytes per second, and the burst in bytes. Generous for what a gateway does, small for a network. Guesses. */
+/** Bytes per second, and the burst in bytes. Generous for what a gateway does, small for a network. The values are estimates. */
 const limits: Readonly<Record<TrafficClass, readonly [perSecond: number, burst: number]>> = {
   write: [32 << 20, 8 << 20],
   repair: [8 << 20, 2 << 20],

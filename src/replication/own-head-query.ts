@@ -3,12 +3,12 @@ import type { Outbox } from './outbox.ts';
 import type { OwnLog } from './own-log.ts';
 import type { Topology } from './topology.ts';
 
-/** How many members are asked at the start, at most. Guess. */
+/** How many members are asked at the start, at most. The value is an estimate. */
 const askedMax = 256;
 /** How often unanswered questions are looked at, and how many go out each time: a larger burst would lose packets. */
 const everyMs = 50;
 const packetsPerTickMax = 64;
-/** A question is repeated after this time and a round trip, then less often, and given up after so many tries. */
+/** A question is repeated after this time and a round trip, then less often, and given up after this many tries. */
 const slackMs = 150;
 const triesMax = 20;
 /** A member first heard of later than this after the start is new, and knows no log of earlier runs. */

@@ -3,10 +3,11 @@ import { bodyBytes, recordsPerStep } from './sizes.ts';
 import type { SyncPageMessage } from './sync-messages.ts';
 
 const seqsMax = 2048;
+/** The least and the most requests that are in flight at once. A longer round trip gets more. */
 const [fewPulls, manyPulls] = [3, 48];
 /** About how long it takes to merge a page. */
 const pageMs = 3;
-/** Of the pages under way. Pushed entries wait behind them on a narrow link. */
+/** The most bytes of pages that may be in flight. Pushed entries wait behind them on a narrow link. */
 const bytesAheadMax = 2 << 20;
 
 /**
@@ -16,7 +17,7 @@ const bytesAheadMax = 2 << 20;
 export class PullPace {
   /** Seqs in one request. */
   seqs = seqsMax;
-  /** Of all pages so far. */
+  /** The size of all pages so far. */
   bytes = 0;
   #largestPageBytes = 1;
 

@@ -5,7 +5,7 @@ import type { OriginTable } from './origin-table.ts';
 
 /** How many earlier digests of a region are kept, to recognise claims that are a little behind what is seen here. */
 const historyLength = 32;
-/** How long a computed minimum over a region's members is used again. Guess. */
+/** How long a computed minimum over a region's members is used again. The value is an estimate. */
 const minimumMs = 1000;
 /** How long a claim that does not fit yet is kept, while entries are on their way. */
 const pendingMs = 10_000;

@@ -12,7 +12,7 @@ export const packetBytes = 1100;
 export const streamBytesMin = 24 * 1024;
 export const streamChunkBytes = 48 * 1024;
 
-/** So many records are merged in a few milliseconds. */
+/** This many records are merged in a few milliseconds. */
 export const recordsPerStep = 128;
 
 export const dotsHeaderBytes = 48;

@@ -4,7 +4,7 @@ import type { OwnStamps, RegionFreshness } from './region-freshness.ts';
 
 export const secondUs = 1_000_000;
 
-/** How long a computed minimum over all members is used again. Guess. */
+/** How long a computed minimum over all members is used again. The value is an estimate. */
 const minimumMs = 1000;
 
 /**

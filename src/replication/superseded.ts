@@ -18,16 +18,16 @@ import { bodyBytes, recordsPerStep } from './sizes.ts';
 
 /** After this time without the context, the entries are missing again and asked for anew. */
 const waitMsMax = 5000;
-/** Bytes of partial entries that are kept. Further ones are merged at once, and show in part. Guess. */
+/** Bytes of partial entries that are kept. Further ones are merged at once, and show in part. The value is an estimate. */
 const keptBytesMax = 32 << 20;
-/** More bytes of partial entries than this are resolved in steps, of so many seqs at most. */
+/** More bytes of partial entries than this are resolved in steps, of this many seqs at most. */
 const [atOnceBytesMax, seqsPerStep] = [32 << 10, 4096];
-/** Batches per origin; what comes beyond that joins the last one. Guess. */
+/** Batches per origin; what comes beyond that joins the last one. The value is an estimate. */
 const batchesPerOriginMax = 8;
 /** Ranges that a context tells of one log. */
 const toldRangesMax = 32;
 
-/** Whole entries are merged in one step, so each of their records counts for at least so many bytes. */
+/** Whole entries are merged in one step, so each of their records counts for at least this many bytes. */
 const wholeRecordBytesMin = 512;
 
 function keptBytesOf(body: EntryBody): number {
@@ -44,7 +44,7 @@ class WaitingBatch {
   /** The partial ones among the entries, by seq. */
   readonly bodies = new Map<number, EntryBody>();
   bytes = 0;
-  /** Of those among them that are whole, and only wait for their turn. */
+  /** The size of those among them that are complete, and only wait to be merged. */
   wholeBytes = 0;
 
   constructor(origin: OriginId, nowMs: number) {

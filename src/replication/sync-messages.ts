@@ -161,7 +161,7 @@ export interface AuditRow extends Cursor {
   readonly term: number;
   readonly timeline: number;
   readonly stamp: number;
-  /** Of the value and everything else that replicas hold alike. */
+  /** A hash of the value and of everything else that is equal on all replicas. */
   readonly hash: number;
   /** Not a tombstone. */
   readonly live: boolean;

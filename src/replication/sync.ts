@@ -54,18 +54,18 @@ export interface SyncOptions {
   readonly onOwnHead: (head: number) => void;
 }
 
-/** The next page of whole state is asked for while no more than so many wait to be joined. */
+/** The next page of whole state is asked for while no more than this many wait to be joined. */
 const backlogMax = 18;
 const triesMax = 3;
 /** About how often a gateway that has never had everything opens a sync. */
 const incompleteEveryMs = 500;
 /**
- * Where nearly nothing is here and more entries than this are missing, whole state is cheaper than its history. Guess.
+ * Where nearly nothing is here and more entries than this are missing, whole state is cheaper than its history. The value is an estimate.
  */
 const newcomerEntries = 5000;
 /** How long a hint from another region waits for a neighbour that may be fetching the same. */
 const distantHintMs = 500;
-/** A stream from another region that delivers neither a page nor the answer to a probe for so long has stopped. */
+/** A stream from another region that delivers neither a page nor the answer to a probe for this long has stopped. */
 const stalledMs = 20_000;
 const announceEveryMs = 1000;
 const openSlackMs = 150;

@@ -42,7 +42,7 @@ interface Cached {
 
 const none: readonly string[] = [];
 
-/** How many results are cached: enough for the origins that write. Guess. */
+/** How many results are cached: enough for the origins that write. The value is an estimate. */
 const cachedMax = 512;
 
 /**
@@ -131,7 +131,7 @@ export class Topology {
     return undefined;
   }
 
-  /** A region's relay for an origin, its standby, and a third one, as far as there are so many. */
+  /** A region's relay for an origin, its standby, and a third one, as far as there are this many. */
   relays(key: string, region: string): readonly string[] {
     const members = this.#regions.get(region);
     if (members === undefined) return none;

@@ -51,7 +51,7 @@ interface Deadline {
 const namedUntilSeq = 16;
 
 const attemptsMax = 6;
-/** Limits on unacknowledged bytes per child and in all, and on sendings. Beyond them nothing new is sent. Guesses. */
+/** Limits on unacknowledged bytes per child and in all, and on sendings. Beyond them nothing new is sent. The values are estimates. */
 const windowBytesMax = 4 << 20;
 const unackedBytesMax = 32 << 20;
 const sendingsMax = 16_384;

@@ -24,7 +24,7 @@ interface Queue {
   isClosed: boolean;
 }
 
-/** What a decoded record takes beyond its bytes on the wire. Guess. */
+/** What a decoded record takes beyond its bytes on the wire. The value is an estimate. */
 const recordCost = 200;
 /** A request for entries makes this gateway read a page. */
 const requestCost = 16 << 10;

@@ -2,8 +2,9 @@ import { readFileSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 
 const sampleMs = 1000;
-/** The core is full above this mean load of so many samples, and no longer below the other. */
+/** The core becomes full when the mean load of the last 10 samples reaches 0.85. */
 const [fullLoad, fullSamples] = [0.85, 10];
+/** It stops being full when the mean of the last 3 samples falls below 0.7. */
 const [freeLoad, freeSamples] = [0.7, 3];
 
 /** Whether the one core that a gateway can use is full. A stall of any length is only one sample. */

@@ -3,7 +3,7 @@ import type { Timers } from './timers.ts';
 
 // All times are in milliseconds.
 
-/** Inputs that have waited so long for the disk are late: probes and heartbeats among them are answered at once. */
+/** Inputs that have waited this long for the disk are late: probes and heartbeats among them are answered at once. */
 const lateMs = 20;
 
 /** A longer gap between two looks at the disk was a stall of this process. The flush may have ended long before the second look. */

@@ -11,7 +11,7 @@ export type BudgetSettings = Readonly<Record<'per_home' | 'all_homes' | 'acl', B
 
 const mib = 1024 * 1024;
 
-/** Guesses. */
+/** The values are estimates. */
 export const defaultBudgets: BudgetSettings = {
   per_home: { rows: 50_000, bytes: 32 * mib, rowsPerSecond: 200, bytesPerSecond: mib },
   all_homes: { rows: 250_000, bytes: 128 * mib, rowsPerSecond: 1000, bytesPerSecond: 5 * mib },

@@ -18,7 +18,7 @@ export interface CopyWriterOptions extends RowLimits {
   readonly commit: (changes: readonly FeedChange[]) => Promise<void>;
 }
 
-/** One commit has at most so many changes, and ends at so many bytes. A copy pays for one at a time. */
+/** One commit has at most this many changes, and ends at this many bytes. A copy pays for one at a time. */
 const commitRowsMax = 100;
 const commitBytesMax = 256 * 1024;
 

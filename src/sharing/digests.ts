@@ -22,7 +22,7 @@ export function digestOfRow(key: string, value: Uint8Array): Digest {
   return { hash: sha.readUIntBE(0, 6) * 16 + (sha.readUInt8(6) >> 4), bytes: key.length + value.length };
 }
 
-/** How many buckets a comparison of so many rows uses. */
+/** How many buckets a comparison of this many rows uses. */
 export function bucketsFor(rows: number): number {
   return Math.min(bucketsMax, 2 ** Math.ceil(Math.log2(Math.max(1, rows / rowsPerBucket))));
 }

@@ -3,7 +3,7 @@ import { digestOfRow, Digests, type Digest } from './digests.ts';
 import type { SharingPorts } from './ports.ts';
 import type { RowSource } from './row-sources.ts';
 
-/** Beyond so many changed topics it is cheaper to read everything again than to remember them. */
+/** Beyond this many changed topics it is cheaper to read everything again than to remember them. */
 const touchedMax = 100_000;
 
 /** The digests of a feed's rows. A commit only notes what it touched; `refresh` reads that, in slices. */

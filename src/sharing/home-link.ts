@@ -31,10 +31,10 @@ export interface Comparison {
   readonly changes: Fetched | null;
 }
 
-/** Time limits, beside the wait: for a watch at rest, and for a call that may have to read or send much. Guesses. */
+/** Time limits, beside the wait: for a watch at rest, and for a call that may have to read or send much. The values are estimates. */
 const quickCallMsMax = 2500;
 const slowCallMsMax = 10_000;
-/** One fetch lists about so many keys of the copy, in at most so many buckets. */
+/** One fetch lists about this many keys of the copy, in at most this many buckets. */
 const heldKeysMax = 5000;
 const heldBucketsMax = 128;
 

@@ -39,7 +39,7 @@ interface Served {
   readonly keep: () => void;
 }
 
-/** The digests of a feed are dropped when no follower has asked for so long. */
+/** The digests of a feed are dropped when no follower has asked for this long. */
 const idleMsMax = 60_000;
 const servedMax = 1024;
 

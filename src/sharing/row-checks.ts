@@ -21,7 +21,7 @@ export interface RowLimits {
   readonly valueBytesMax: number;
 }
 
-/** Of a policy, role, token or instance. */
+/** The greatest size of a policy, role, token or instance. */
 const rowBytesMax = 1024 * 1024;
 
 /** What is wrong with a row; undefined if it may be written. */

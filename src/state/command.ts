@@ -70,5 +70,5 @@ export type CommandOutcome =
   | AclOutcome
   | Refusal;
 
-/** Has a command decided. `done` is called once the outcome is durable. */
+/** Submits a command. `done` is called once the outcome is durable. */
 export type Propose = (command: Command, done: (outcome: CommandOutcome) => void) => void;

@@ -15,7 +15,7 @@ export interface GroupSeat {
   readonly name: string;
   /** Names the server's database: see `Seat`. */
   readonly seatId: string;
-  /** The index suffix of this server (see `freshIndex`), under its stored name. Left out: its position among the seats. */
+  /** The index suffix of this server (see `freshIndex`), under its stored name. If omitted: its position among the seats. */
   readonly lane?: number;
 }
 

@@ -36,7 +36,7 @@ export interface StatusChange extends Pick<Row, 'kind' | 'key'> {
 /** Bounds the changes of keys that wait to be taken. The deletion of a larger tree is recorded in part. */
 const keyBytesMax = 64 * 1024 * 1024;
 const changeBytes = 250;
-/** Of each of the two generations of attributions. */
+/** The greatest size of each of the two generations of attributions. */
 const attributionBytesMax = 4 * 1024 * 1024;
 const outputCharsMax = 1000;
 
@@ -49,7 +49,7 @@ export class Journal {
   #keys: KeyChange[] = [];
   #statuses: StatusChange[] = [];
   #keyBytes = 0;
-  /** Of recent versions, by stamp and key. Log entries are read from the registers, which have no attribution. */
+  /** The attributions of recent versions, by stamp and key. Log entries are read from the registers, which have no attribution. */
   #attributions = {
     newer: new Map<string, Attribution | undefined>(),
     older: new Map<string, Attribution | undefined>(),

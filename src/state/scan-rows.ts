@@ -53,7 +53,7 @@ export function* rowsOf<T>(pages: Iterable<readonly T[]>): Generator<T, void, vo
   for (const page of pages) yield* page;
 }
 
-/** SQLite reads the values of all rows that it passes, also where nobody asks for them: so many bytes at once. */
+/** SQLite reads the values of all rows that it passes, also where nobody asks for them: this many bytes at once. */
 const passedBytesMax = 512 * 1024;
 
 /** How many rows the next page of a scan has: fewer where values are large. */

@@ -196,12 +196,12 @@ export interface SetAside extends Version {
   readonly replayed: boolean;
 }
 
-/** Limits of the quarantine; beyond them the oldest records are dropped. Both are guesses. */
+/** Limits of the quarantine; beyond them the oldest records are dropped. Both are estimates. */
 export const quarantineRowsMax = 1000;
 export const quarantineBytesMax = 32 * 1024 * 1024;
 /**
  * Conflicts that are kept; beyond them the oldest are dropped. They are writes of clients, so there is room for those of
- * a long partition. Guess.
+ * a long partition. The value is an estimate.
  */
 export const conflictsMax = 100_000;
 

@@ -1,6 +1,6 @@
 import { updateBytes, type MemberUpdate } from './messages.ts';
 
-/** With so many updates in the queue, comparing memberships costs less than spreading each update to the end. */
+/** With this many updates in the queue, comparing memberships costs less than spreading each update to the end. */
 export const manyUpdates = 64;
 
 interface Broadcast {

@@ -158,7 +158,7 @@ export class SwimCore {
     return updates.filter((update) => update === first || update.id !== first.id);
   }
 
-  /** What this member holds of another, as an update for others. */
+  /** What this member knows of another, as an update for others. */
   updateAbout(id: string, withFacts: boolean): MemberUpdate | undefined {
     return this.roster.updateAbout(id, withFacts, this.selfId, this.nowMs);
   }

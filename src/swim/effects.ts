@@ -64,7 +64,7 @@ export type SwimEffect =
       readonly final: boolean;
     };
 
-/** The events that a change of one member is; `current` is what was held of it before. */
+/** The events that a change of one member is; `current` is what was known of it before. */
 export function memberEvents(member: Member, current: Member | undefined): readonly SwimEffect[] {
   const previous = current === undefined ? {} : { previous: current };
   const events: SwimEffect[] = [];

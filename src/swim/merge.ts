@@ -57,7 +57,7 @@ export function prunedUpdate(id: string, incarnation: number, ageMs: number): Me
   return { id, incarnation, state: 'pruned', factsIncarnation: 0, facts: null, by: null, ageMs: age };
 }
 
-/** A hash of what is held of one member. The exclusive or of all of them is the digest of a membership. */
+/** A hash of what is known of one member. The exclusive or of all of them is the digest of a membership. */
 export function memberHash(
   id: string,
   incarnation: number,

@@ -19,7 +19,7 @@ import { memberFacts, nodeIdForm, type MemberFacts, type MemberState } from './m
 export type UpdateState = MemberState | 'pruned';
 
 /**
- * What one member holds of another. Most changes concern the state only: without facts an update is a tenth of the
+ * What one member knows of another. Most changes concern the state only: without facts an update is a tenth of the
  * size.
  */
 export interface MemberUpdate {

@@ -27,7 +27,7 @@ interface Probe {
 
 /** A ping that this member sends for another one. */
 interface Relay {
-  /** Of the request. */
+  /** The seq of the request. */
   readonly seq: number;
   readonly requester: Endpoint;
   readonly target: string;
@@ -35,18 +35,18 @@ interface Relay {
 
 /** Pings for others at one time. */
 const relaysMax = 1024;
-/** With so many probes open no failed member is pinged. */
+/** With this many probes open no failed member is pinged. */
 const probesMax = 256;
 /** How long a probe that was given up can still be answered. */
 const lateMs = 10_000;
-/** A member whose round trip was never measured may be far away: it has so many times the profile's timeout. */
+/** A member whose round trip was never measured may be far away: it has this many times the profile's timeout. */
 const unmeasuredFactor = 3;
 /** A member that failed longer ago than this is only looked for, as removed ones are. */
 const recentlyFailedMs = 600_000;
-/** About so many members of a pool look for each of those failed members, and each looks for so many at most. */
+/** About this many members of a pool look for each of those failed members, and each looks for this many at most. */
 const [seekers, soughtMax] = [3, 64];
 
-/** After so many failed probes of other regions in a row, this region may be cut off. */
+/** After this many failed probes of other regions in a row, this region may be cut off. */
 const cutOffFailures = 2;
 
 /**

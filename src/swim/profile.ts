@@ -14,7 +14,7 @@ export interface SwimProfile {
   readonly retransmitMult: number;
   readonly gossipIntervalMs: number;
   readonly gossipNodes: number;
-  /** For so long after a member failed it still gets gossip: if it is alive, it learns that it must refute. */
+  /** For this long after a member failed it still gets gossip: if it is alive, it learns that it must refute. */
   readonly gossipToDeadMs: number;
   /**
    * Interval at which a member compares its membership with a random other one, in pools of up to 32; grows with

@@ -229,7 +229,7 @@ export class PushPullExchange {
     this.#accept(message);
     this.#reply(from, message);
     // A gateway that lost its disk counts its incarnations anew, and may reach the old number with other facts. No digest shows
-    // that. Once it hears what is held of it, it refutes that.
+    // that. Once it hears what is known of it, it refutes that.
     const known = core.roster.get(message.facts.id);
     if (known?.factsIncarnation === message.factsIncarnation && !sameFacts(known.facts, message.facts))
       this.#diff.onWant(from, [known.facts.id]);

@@ -8,7 +8,7 @@ import type { PushPullExchange, PushPullOutcome } from './push-pull-exchange.ts'
 import type { Timer } from './timers.ts';
 
 /**
- * After so many refusals in a row, with no acceptance between them, this gateway is the wrong holder of its name or id.
+ * After this many refusals in a row, with no acceptance between them, this gateway is the wrong holder of its name or id.
  */
 const refusalsMax = 3;
 const reconnectMsMin = 1000;

@@ -78,7 +78,7 @@ export class Roster {
     return this.#pruned;
   }
 
-  /** What is held of a member, as an update for others; `by`: the member that suspects it, if it is suspect. */
+  /** What is known of a member, as an update for others; `by`: the member that suspects it, if it is suspect. */
   updateAbout(id: string, withFacts: boolean, by: string, nowMs: number): MemberUpdate | undefined {
     const member = this.#byId.get(id);
     if (member !== undefined) {

@@ -27,7 +27,7 @@ export class RoundTrips {
     this.#client = new CoordinateClient(random);
   }
 
-  /** Of this member. */
+  /** The network coordinate of this member. */
   get coordinate(): Coordinate {
     return this.#client.coordinate;
   }

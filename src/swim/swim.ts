@@ -228,7 +228,7 @@ export class Swim {
     return id === this.#core.selfId ? this.coordinate() : this.#core.roundTrips.coordinateOf(id);
   }
 
-  /** Whether a member of another region counts as alive, but has not answered this one directly for so long. */
+  /** Whether a member of another region counts as alive, but has not answered this one directly for this long. */
   isLinkDown(id: string, forMs: number): boolean {
     return this.#prober.isLinkDown(id, forMs);
   }

@@ -51,7 +51,7 @@ export function useAskedRights(): Rights {
   return rights;
 }
 
-/** Consul takes so many questions in one request. */
+/** Consul takes this many questions in one request. */
 const questionsMax = 64;
 
 /** By segment, whether the token has a permission. Only the first few hundred segments are asked about. */

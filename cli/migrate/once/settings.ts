@@ -25,7 +25,7 @@ export type CommonFlags = SourceFlags & {
   readonly to?: string;
   readonly toToken?: string;
   readonly toCaFile?: string;
-  /** Of `migrate finish`, whose own flags name the gateway. Their TLS is also the default for Consul. */
+  /** Set for `migrate finish`, whose own flags name the gateway. Their TLS settings are also the default for Consul. */
   readonly gateway?: ClientFlags;
   readonly prefix?: readonly string[];
   readonly kvOnly?: boolean;

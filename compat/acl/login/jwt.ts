@@ -30,7 +30,7 @@ const derivedLeeway = 150;
 const skewLeeway = 60;
 /** With discovery: how long before its `nbf` a token is accepted. */
 const discoveryLeeway = 300;
-/** Keys are read again for an unknown one, at most so often. Guess. */
+/** Keys are read again for an unknown one, at most this often. The value is an estimate. */
 const keysMsMin = 10_000;
 
 interface Key {

@@ -68,7 +68,7 @@ export class Network {
   }
 }
 
-/** Of groups with colons between them, the last of which may be an IPv4 address. */
+/** The hexadecimal digits of groups with colons between them, the last of which may be an IPv4 address. */
 function hexOf(groups: string): string {
   if (groups === '') return '';
   return groups

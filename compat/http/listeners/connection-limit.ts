@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 
-/** Consul speaks HTTP/2 on its HTTPS port, where Go's server takes so many requests on one connection. */
+/** Consul speaks HTTP/2 on its HTTPS port, where Go's server takes this many requests on one connection. */
 const streamsPerConnection = 250;
 
 interface OpenConnections {

@@ -40,7 +40,7 @@ function escaped(byte: string): string {
   return `%${byte.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`;
 }
 
-/** Has the server go on with a connection after an error, beginning with `request`. */
+/** Lets the server continue with a connection after an error, beginning with `request`. */
 export function serveRepaired(server: Server, socket: Socket, request: Buffer): void {
   // Those of the parser that stopped.
   for (const event of ['data', 'end']) socket.removeAllListeners(event);

@@ -80,7 +80,7 @@ const sweepsPerTimeout = 4;
 /** The first byte of a client of TLS. */
 const tlsHandshake = 0x16;
 
-/** With this many unanswered pipelined requests, a connection is not read any further. Guess. */
+/** With this many unanswered pipelined requests, a connection is not read any further. The value is an estimate. */
 const pipelinedMax = 64;
 
 /** The requests of one connection. Each is served after the one before it has been answered. */

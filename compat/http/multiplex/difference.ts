@@ -2,11 +2,11 @@ import type { Steps } from '../../../src/kernel/steps.ts';
 import { Chunks } from '../../../src/kernel/chunks.ts';
 
 // The difference between two byte strings: a list of instructions that makes the target from the base. An instruction is three
-// numbers of 32 bits and some bytes: so many new bytes follow, and after them so many bytes are copied from this position in the base.
+// numbers of 32 bits and some bytes: this many new bytes follow, and after them this many bytes are copied from this position in the base.
 
 const instructionBytes = 12;
 const blockBytes = 32;
-/** So many bytes are looked at between two pauses. */
+/** This many bytes are looked at between two pauses. */
 const stepBytes = 16 * 1024;
 
 const multiplier = 0x01000193;

@@ -9,7 +9,7 @@ import { FrameReader, frameLengthBytes } from '../../../src/wire/frame-reader.ts
 //   request 2: head
 //                                   response 2: head and body      a response that fits into the window
 //                                   head 1, data 1, data 1         a longer response, up to the window
-//   more 1: 65,536                                                 the client has read so many bytes
+//   more 1: 65,536                                                 the client has read this many bytes
 //                                   data 1, end 1
 //
 // Either side ends a request early with `cancel`. A gateway that stops sends `closing`, and still serves what it receives.
@@ -46,7 +46,7 @@ export type RequestHead = readonly [
 /** With a `tag` the body is a difference against the request's base. Headers are names and values, alternating. */
 export type ResponseHead = readonly [status: number, headers: readonly string[], tag?: string];
 
-/** So many bytes of a response may be sent before its client has read them. */
+/** This many bytes of a response may be sent before its client has read them. */
 export const windowBytes = 512 * 1024;
 /** A request with more than this in its URL, headers and body takes an ordinary connection. */
 export const requestBytesMax = 640 * 1024;
@@ -58,7 +58,7 @@ const prefixBytes = 9;
 const writeBytes = 128 * 1024;
 /** Estimated memory for a part of a frame that waits, besides its bytes. */
 const partBytes = 128;
-/** After so many frames, other connections are served first. Node would read 160,000 short ones without a pause. */
+/** After this many frames, other connections are served first. Node would read 160,000 short ones without a pause. */
 const framesPerTurn = 1024;
 
 export interface FramesOptions {

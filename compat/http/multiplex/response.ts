@@ -8,7 +8,7 @@ import { versionBytesMax, versionBytesMin, type SentVersions } from './versions.
 /** The connection, as a response sees it. */
 export interface ResponseChannel {
   readonly frames: Pick<Frames, 'send'>;
-  /** Left out: no differences are sent. */
+  /** If omitted: no differences are sent. */
   readonly versions?: SentVersions;
 }
 
@@ -103,7 +103,7 @@ export class MultiplexedResponse extends EventEmitter {
     else this.#sendData();
   }
 
-  /** The agent's client has read so many bytes. */
+  /** The agent's client has read this many bytes. */
   widen(bytes: number): void {
     if (this.writableFinished || this.destroyed) return;
     const wasFull = this.writableLength > 0;

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 
 const pingAfterMs = 5000;
-/** A connection without any byte for so long is closed. */
+/** A connection without any byte for this long is closed. */
 export const connectionSilenceMsMax = 10_000;
 /** A ping has had a heartbeat's time by then. */
 const doubtAfterMs = 7000;

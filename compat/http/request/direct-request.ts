@@ -1,7 +1,7 @@
 import { IncomingMessage } from 'node:http';
 import { Chunks } from '../../../src/kernel/chunks.ts';
 
-/** After so many chunks of one body, other connections are served first. Node would parse 350,000 of one byte without a pause. */
+/** After this many chunks of one body, other connections are served first. Node would parse 350,000 of one byte without a pause. */
 const chunksPerTurn = 2048;
 
 /**

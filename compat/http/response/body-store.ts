@@ -116,7 +116,7 @@ export class BodyStore {
     }
   }
 
-  /** Whether there is memory for so many bytes more. It is then taken. */
+  /** Whether there is memory for this many bytes more. It is then taken. */
   takeMemory(bytes: number): boolean {
     if (this.#memoryBytes + bytes > this.#memoryBytesMax) return false;
     this.#memoryBytes += bytes;

@@ -11,7 +11,7 @@ export class Pace {
   readonly #waiting: Job[] = [];
   #roundBytes = 0;
 
-  /** Runs `work`, which sends so many bytes: now, if this round has room. */
+  /** Runs `work`, which sends this many bytes: now, if this round has room. */
   run(bytes: number, work: () => void): void {
     if (this.#roundBytes >= roundBytesMax) this.#waiting.push({ bytes, work });
     else this.#do({ bytes, work });

@@ -99,7 +99,7 @@ function sendBytes(
   else sendAs();
 }
 
-/** Beginning a stream takes as long as sending so many bytes. */
+/** Beginning a stream takes as long as sending this many bytes. */
 const streamBytes = 64 * 1024;
 
 /** Sends a long body at the speed of its reader. If that breaks off, so does the connection. */

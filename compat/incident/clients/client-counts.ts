@@ -36,7 +36,7 @@ const minuteMs = 60_000;
 const hostLengthMax = 256;
 /** A client with more rows gives up the detail of its prefixes before its name. */
 const rowsOfClientMax = 32;
-/** What has not been seen for so long is forgotten at a restart. It covers a monthly job. */
+/** What has not been seen for this long is forgotten at a restart. It covers a monthly job. */
 const keptMinutes = 35 * 24 * 60;
 
 /**

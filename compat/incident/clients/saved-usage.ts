@@ -21,7 +21,7 @@ export const savedUsageForm = z.object({
     )
     .check(z.maxLength(rowsMax)),
   ties: z.array(z.object({ prefixes, trees: prefixes, idleMinutes: count })).check(z.maxLength(tiesMax)),
-  /** Of the last tie for which there was no room. */
+  /** The last tie (prefixes that one request wrote together) for which there was no room. */
   lostTie: z.optional(z.object({ idleMinutes: count })),
 });
 

@@ -41,14 +41,14 @@ export interface Usage {
   readonly isTieLost: boolean;
 }
 
-/** Keys are counted under their first so many segments, and under no longer prefix than this. */
+/** Keys are counted under their first this many segments, and under no longer prefix than this. */
 const [depthMax, prefixLengthMax] = [3, 256];
 /** A gateway accepts no more than these from another one. */
 export const [rowsMax, tiesMax] = [8_192, 1_024];
 
 /** A standby asks at least every ten minutes, which is the longest wait of a blocking query. */
 const standbyIdleMsMax = 15 * 60_000;
-/** So many reads are no longer an operator's look. */
+/** This many reads are no longer an operator's look. */
 const pollsMin = 3;
 
 /** Whether a client keeps reading a prefix, as the standby of a lock there does. */

@@ -71,7 +71,7 @@ export function changing(
   };
 }
 
-/** Has a command decided; answers why it was not carried out. */
+/** Submits a command. Returns why it was not carried out, if so. */
 export async function refusedWrite(
   acl: AclPort,
   command: AuthoredCommand<AclCommand>,
@@ -85,7 +85,7 @@ export async function refusedWrite(
   return failure(message.startsWith('Permission denied') ? 403 : outcome.status, message);
 }
 
-/** How often a deletion is tried again that the deciding gateway had nothing for: see `removing`. Guess. */
+/** How often a deletion is tried again that the deciding gateway had nothing for: see `removing`. The value is an estimate. */
 const deletionsMax = 20;
 
 /**
@@ -205,7 +205,7 @@ export function freshReply({ index, ...reply }: Answer): Reply {
   return { ...reply, kind: 'reply', headers: freshHeaders(Number(index)) };
 }
 
-/** Of an answer that is up to date. */
+/** The headers of a response that is up to date. */
 export function freshHeaders(index: number): Readonly<Record<string, string>> {
   return {
     'X-Consul-Index': String(Math.max(1, index)),

@@ -33,7 +33,7 @@ export type MigrationOrder =
 export interface MigrationAnswer {
   readonly status: number;
   readonly body: unknown;
-  /** Of a 409: whether the conflict may end by itself. Left out: it will not. */
+  /** Of a 409: whether the conflict may end by itself. If omitted: it will not. */
   readonly isPassing?: boolean | undefined;
 }
 

@@ -32,7 +32,7 @@ export function isMirrorKind(name: string): name is MirrorKindName {
 export interface RecordContext {
   /** Node names of all gateways, in lower case. Records for them are refused. */
   readonly gatewayNodes: Pick<ReadonlySet<string>, 'has'>;
-  /** The node of the record. Left out: its name ends at the first slash of the key. */
+  /** The node of the record. If omitted: its name ends at the first slash of the key. */
   readonly node?: string;
   readonly valueBytesMax: number;
   readonly digest: MirrorDigest;

@@ -13,7 +13,7 @@ export interface Declaration {
   readonly requires: readonly Permission[] | 'token' | 'nothing';
   /** Names and values of keys, nodes, services and sessions are shown only if the token may read them, unless this says otherwise. */
   readonly reveals: string;
-  /** Left out: nothing. */
+  /** If omitted: nothing. */
   readonly changes?: string;
 }
 

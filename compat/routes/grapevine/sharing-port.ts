@@ -15,7 +15,7 @@ export interface SharingPort {
   preview(copy: Pick<Follow, 'home' | 'feed'>): Promise<Preview>;
   /** Undefined until this gateway has had the complete copy. */
   freshness(follow: StoredFollow): Freshness | undefined;
-  /** Has another datacenter answer a request. Rejects if none of its gateways responds. */
+  /** Forwards a request to another datacenter. Rejects if none of its gateways responds. */
   ask(datacenter: string, request: ApiRequest): Promise<Reply>;
 }
 

@@ -51,13 +51,13 @@ export interface StatusView {
   readonly PolicyWarnings?: readonly { readonly Text: string; readonly Invalid: boolean }[];
 }
 
-/** So many names are listed in one problem. */
+/** This many names are listed in one problem. */
 const namesMax = 20;
 
-/** Older proofs than this are worth a look: heartbeats come every second or so. Guess. */
+/** Older proofs than this are worth a look: heartbeats come every second or so. The value is an estimate. */
 const ageMsWorrying = 10_000;
 
-/** A copy that is older, and lacks entries of a live writer, lags. Guess. */
+/** A copy that is older, and lacks entries of a live writer, lags. The value is an estimate. */
 const lagMsMin = 3000;
 
 /** An older copy needs attention even if no call has failed: its home writes faster than the budget allows, or nobody copies. */

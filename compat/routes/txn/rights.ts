@@ -10,7 +10,7 @@ const lookingVerbs: readonly string[] = ['check-index', 'check-session'];
 /** What shows something is not refused: what the caller may not see is left out of the results. */
 const showingVerbs: readonly string[] = ['get', 'get-tree', 'get-or-empty'];
 
-/** Of each operation that the caller has no permission for, its position and why. */
+/** The position of each operation for which the caller has no permission, and the reason. */
 export function txnDenials(
   caller: Caller,
   view: ReadView,

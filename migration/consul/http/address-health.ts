@@ -8,9 +8,9 @@ import { backoffMs } from '../../../src/kernel/backoff.ts';
 // An overloaded Consul misses probes too. Each move aborts all reads and opens new connections, which adds to its load. So when an
 // address responds again soon after a missed probe, later probes get more time.
 
-/** Guess. */
+/** The value is an estimate. */
 const noticeMsDefault = 750;
-/** How long a probe may take: twice what the slowest links need, and the pauses of a busy machine. Guess. */
+/** How long a probe may take: twice what the slowest links need, and the pauses of a busy machine. The value is an estimate. */
 const probeMsMax = 750;
 const probeTicks = 10;
 /** An address that responds within `falseAlarmMs` of a missed probe was only slow. That doubles the time of probes for `patientMs`. */

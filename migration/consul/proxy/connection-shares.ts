@@ -28,7 +28,10 @@ export const requestsMax = 256;
 /** Fewer slots could not be divided among the priority requests and the rest. */
 const requestsMin = 10;
 const consulsDefaultLimit = 200;
-const [readEveryMs, readAgainMs] = [60_000, 5000];
+/** How often Consul's limit on connections is read once it is known. */
+const readEveryMs = 60_000;
+/** How often it is read while it is unknown. */
+const readAgainMs = 5000;
 /** A gateway's own Consul refuses only while it still counts the queries of an earlier process. */
 const refusedMs = { shared: 3_600_000, own: 60_000 };
 
@@ -66,7 +69,7 @@ export class ConnectionShares {
     return Math.max(connections, Math.min(connectionsMax, share));
   }
 
-  /** For clients' other requests, if so many need a connection. */
+  /** For clients' other requests, if this many need a connection. */
   forRequests(wanted: number): number {
     const { requests, mayAddConnections } = this.#options;
     if (wanted < requestsMin / 2) return requests;

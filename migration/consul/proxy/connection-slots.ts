@@ -32,7 +32,7 @@ export class ConnectionSlots {
   #taken = 0;
   #waiting = 0;
 
-  /** `size`: the number of slots while so many requests need one. It may change at any time. Each kind of list has at most `listsMax`. */
+  /** `size`: the number of slots while this many requests need one. It may change at any time. Each kind of list has at most `listsMax`. */
   constructor(size: (wanted: number) => number, listsMax: number) {
     this.#listsMax = listsMax;
     this.#size = size;

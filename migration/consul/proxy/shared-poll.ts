@@ -7,7 +7,10 @@ import { codeOf, type Transport } from './transport.ts';
 
 // One blocking query for all clients that wait for the same thing, over HTTP/2 or over a connection of its own.
 
-/** A response up to this size is shared by all clients that wait for it. Each client asks for a longer one itself. Guess. */
+/**
+ * A response up to this size is shared by all clients that wait for it. Each client asks for a longer one itself. The value is an
+ * estimate.
+ */
 const sharedBytesMax = 8 * 1024 * 1024;
 /** How a connection fails when Consul or this machine has too many. */
 const refusals = new Set(['ECONNRESET', 'EPIPE', 'EMFILE', 'ENFILE', 'EADDRNOTAVAIL']);

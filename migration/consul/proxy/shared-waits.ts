@@ -24,10 +24,10 @@ export type PollOutcome =
 
 export interface SharedWaitsOptions {
   readonly gateway: GatewayPort;
-  /** How many blocking queries may wait at Consul at once, if there are so many watches. It may change at any time. */
+  /** How many blocking queries may wait at Consul at once, if there are this many watches. It may change at any time. */
   readonly slotsMax: (watches: number) => number;
   /**
-   * Whether Consul must never have more queries than so many slots. It keeps a cancelled query until its wait is over. So none is
+   * Whether Consul must never have more queries than this many slots. It keeps a cancelled query until its wait is over. So none is
    * cancelled then, and half of the slots get only short waits, so that other watches can have them soon.
    */
   readonly isStrict: (slots: number) => boolean;
@@ -72,23 +72,23 @@ interface Watch {
   waitMsMax: number;
 }
 
-/** A response that arrives this soon after a client's request may have left Consul before that request. Guess. */
+/** A response that arrives this soon after a client's request may have left Consul before that request. The value is an estimate. */
 const underWayMs = 500;
 
-/** With more watches than slots, each watch should get a time slice within this time. The value is a guess. */
+/** With more watches than slots, each watch should get a time slice within this time. The value is an estimate. */
 const roundMs = 4000;
-/** The longest time slice, and the most slices that may begin in a second. Both are guesses. */
+/** The longest time slice, and the most slices that may begin in a second. Both are estimates. */
 const sliceMsMax = 2000;
 const slicesPerSecondMax = 200;
 
-/** How late the end of a wait may arrive, beside what Consul adds: the time to Consul and back. Guess. */
+/** How late the end of a wait may arrive, beside what Consul adds: the time to Consul and back. The value is an estimate. */
 const lateMs = 250;
 const waitMsMin = 10;
 /**
  * The longest query. Some versions of Consul cut responses after 30 s, and wait up to a sixteenth longer than they are asked to.
  */
 const waitMsMax = 25_000;
-/** Among so many watches, the first queries of new ones differ in length. A crowd that came together would repeat them together. */
+/** Among this many watches, the first queries of new ones differ in length. A crowd that came together would repeat them together. */
 const crowd = 100;
 
 /**

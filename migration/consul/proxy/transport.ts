@@ -16,7 +16,7 @@ import { lookup } from '../../../src/io/host/lookup.ts';
 import { RestartWait } from './restart-wait.ts';
 import { requestsMax } from './connection-shares.ts';
 
-/** How long after the end of its wait a blocking query may still be answered. Guess. */
+/** How long after the end of its wait a blocking query may still be answered. The value is an estimate. */
 const blockSlackMs = 15_000;
 
 /** The most that a response to a probe may have. */

@@ -33,7 +33,7 @@ export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
     this.#queueOf(watch).delete(watch.queueKey.client, watch);
   }
 
-  /** Removes the watch that gets a free one of so many slots. Undefined: none may have it. */
+  /** Removes the watch that gets a free one of this many slots. Undefined: none may have it. */
   take(slots: number): Watch | undefined {
     const mayGo = ({ queueKey }: Watch): boolean =>
       queueKey.requestClass !== 'abroad' ||

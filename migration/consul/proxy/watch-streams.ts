@@ -45,12 +45,15 @@ const [streamsMax, spareStreams] = [250, 4];
 /** What Go's server, and so Consul, announces beside that number. HAProxy, nginx and Envoy announce other values. */
 const goFrameBytes = 1 << 20;
 export const watchesPerConnection = streamsMax - spareStreams;
-/** A dead connection looks like a quiet Consul. So it is pinged, and closed after so many intervals without a reply. */
+/** A dead connection looks like a quiet Consul. So it is pinged, and closed after this many intervals without a reply. */
 const [pingMs, silentPingsMax] = [1000, 5];
 /** How soon an address is asked again whether it speaks HTTP/2, after it could not be reached. */
 const retryMs = 5000;
 const othersFailMs = 250;
-const [crowdedStreams, crowdedMs] = [100, 3_600_000];
+/** A refusal while this many streams are open is blamed on their number. */
+const crowdedStreams = 100;
+/** HTTP/2 is then not used for this long. */
+const crowdedMs = 3_600_000;
 
 /**
  * Blocking queries to one HTTPS address of Consul, over HTTP/2. Ten thousand of them take about forty connections. A proxy gets no

@@ -91,7 +91,7 @@ export interface ApiSettings {
   readonly txnBytesMax: number;
   readonly headerBytesMax: number;
   readonly blockEndpoints: readonly string[];
-  /** Left out: there is no other datacenter. */
+  /** If omitted: there is no other datacenter. */
   readonly translatesWanAddrs?: boolean;
   /** Consul does so since 1.22. */
   readonly validatesKeys: boolean;

@@ -48,7 +48,7 @@ const reasonTexts: Readonly<Record<UncopiedKey['why'], string>> = {
   unnameable: 'Consul refuses requests for this name',
 };
 
-/** Of a name that is too long to be copied, only the beginning. */
+/** Shortens a name that is too long to be copied. */
 export function shownName(name: string): string {
   return name.length > nameCharsMax ? `${name.slice(0, 100)}…` : name;
 }

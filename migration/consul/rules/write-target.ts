@@ -9,7 +9,7 @@ export function catalogTarget(node = ''): WriteTarget {
   return `c/${node.toLowerCase()}`;
 }
 
-/** Of a request that this gateway cannot decode. It is never stored. */
+/** The target of a request that this gateway cannot decode. It is never stored. */
 export const unknownTarget: WriteTarget = '?/';
 
 export function isOfCatalog(target: WriteTarget): boolean {

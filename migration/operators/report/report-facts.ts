@@ -29,7 +29,7 @@ export interface ReportFactParts {
   readonly refusedBefore: (startMs: number) => Readonly<Record<string, number>>;
   /** The `-evidence` of a command that is making steps through this gateway. */
   readonly runningEvidenceMs: () => number | undefined;
-  /** Of this program. */
+  /** The version of this program. */
   readonly version: string;
 }
 

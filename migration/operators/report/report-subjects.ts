@@ -21,7 +21,7 @@ const servicesSchema = z.record(z.string(), z.unknown());
 interface Reader {
   readonly caller: Caller;
   readonly reveals: boolean;
-  /** Left out: the window is in the past, about which the catalog's health says nothing. */
+  /** If omitted: the window is in the past, about which the catalog's health says nothing. */
   readonly idOf?: Naming['idOf'] | undefined;
 }
 

@@ -10,7 +10,7 @@ export interface DifferenceCounts {
   /** Not at Consul. */
   readonly extra: number;
   readonly different: number;
-  /** Entries that had changed each time they were looked at. Left out: none. */
+  /** Entries that had changed each time they were looked at. If omitted: none. */
   readonly unsettled?: number;
 }
 

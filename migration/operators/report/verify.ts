@@ -13,7 +13,10 @@ import {
   type Verification,
 } from './verification.ts';
 
-const [shownMax, leftOutMax] = [100, 10];
+/** The most differing entries that a response lists. */
+const shownMax = 100;
+/** How many of these may name nodes that were not compared. */
+const leftOutMax = 10;
 
 /** Compares everything below a prefix. If that is a rule's prefix, the result counts for its gate. Never rejects. */
 export type SweepRule = (

@@ -27,14 +27,14 @@ export interface Wakers {
 export interface ListSpec<Item> extends Pick<Part, 'role' | 'table' | 'isOutsideTable'> {
   /** For messages. */
   readonly name: string;
-  /** Left out: the list is its own probe. */
+  /** If omitted: the list is its own probe. */
   readonly probe?: (options: ReadOptions) => Promise<ReadMeta>;
   read(options: ReadOptions): Promise<CatalogList<Item>>;
-  /** Left out: the delay of its watch is not measured. */
+  /** If omitted: the delay of its watch is not measured. */
   wakersOf?(items: readonly Item[]): Wakers;
   /** `isThorough`: nothing is known from an earlier reading. */
   store(list: AskedList<Item>, isThorough: boolean, signal: AbortSignal): Promise<StoredList>;
-  /** Left out: `restAfter`, counted from the start of the reading. */
+  /** If omitted: `restAfter`, counted from the start of the reading. */
   readonly restMs?: (bytes: number) => number;
 }
 

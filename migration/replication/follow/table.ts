@@ -67,7 +67,7 @@ export class Table {
     return this.#latencyMs > this.#deps.limits.sourceLatencyMsMax ? this.#latencyMs : 0;
   }
 
-  /** How long polling has to pause after it has read so many bytes. */
+  /** How long polling has to pause after it has read this many bytes. */
   pauseAfter(bytes: number): number {
     return this.#pollBytes.reserve(this.#deps.gateway.clock.monoMs(), bytes);
   }

@@ -12,7 +12,7 @@ import type { CatalogList, ReplicationReader, SessionBehavior } from '../reader/
 /** More sessions than this are read by one list. */
 const singleReadsMax = 8;
 const rememberedMin = 1024;
-/** Reading one session costs Consul about as much as this many entries of a list. Guess. */
+/** Reading one session costs Consul about as much as this many entries of a list. The value is an estimate. */
 const entriesPerSingleRead = 64;
 
 /** Which of the sessions that were asked for were alive, at an index of Consul. */

@@ -22,7 +22,7 @@ import type {
   ReplicationReader,
 } from './replication-reader.ts';
 
-/** Consul answers so many questions about permissions at once. */
+/** Consul answers this many questions about permissions at once. */
 const authorizationsMax = 64;
 
 /** No node, tag or metadata has this name, so a response that is filtered by it is empty. */

@@ -72,7 +72,7 @@ export type EntryRef = Pick<CatalogItem, 'kind' | 'node' | 'id'>;
 export type CatalogResource = {
   readonly resource: 'node' | 'service' | 'query' | 'acl';
   readonly name: string;
-  /** Left out: to read. */
+  /** If omitted: to read. */
   readonly access?: 'write';
 };
 

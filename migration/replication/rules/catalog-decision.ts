@@ -69,7 +69,7 @@ export type SecondReading = {
   readonly items: readonly Listed[];
   /** The index at which missing entries are absent. Null: they are not judged. */
   readonly index: number | null;
-  /** Missing entries that Consul may only hide from the token. They are not judged. Left out: none. */
+  /** Missing entries that Consul may only hide from the token. They are not judged. If omitted: none. */
   readonly hidden?: ReadonlySet<string>;
 };
 

@@ -56,7 +56,7 @@ interface UnexplainedWrite {
 const defaultGraceMs = 2000;
 /** How long a write is kept open for gateways that do not respond, or do not know the outcome of their own. */
 const defaultPatienceMs = 30_000;
-/** Bounds. Guesses. */
+/** Bounds. The values are estimates. */
 const unexplainedMax = 100_000;
 const shownMax = 100;
 /** A shorter window of the report must not hide a nightly job. */

@@ -17,7 +17,7 @@ export type OpenWrite = Readonly<BypassFindings['open'][number]>;
 export type BypassWrite = Readonly<BypassFindings['found'][number]>;
 
 const keyPrefix = 'bypass/';
-/** Writes of each sort that are kept and told, and how long their keys may be together. Guesses. */
+/** Writes of each sort that are kept and told, and how long their keys may be together. The values are estimates. */
 const keptMax = 500;
 const keyCharactersMax = 200_000;
 

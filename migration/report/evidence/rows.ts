@@ -5,7 +5,7 @@ import { ResponseCounts, type ResponseCount } from '../../../compat/wire/respons
 
 const cellsMax = 512;
 const scopesMax = 256;
-/** So many counts of responses take the room of one cell. */
+/** This many counts of responses take the room of one cell. */
 const responsesPerRow = 50;
 const clustersMax = 64;
 /** The prefix under which cells and scopes beyond the bounds are counted. */

@@ -124,7 +124,7 @@ export const cellCounts = z.object({
   /** Differences of keys that are not among `clusters`. `keys`: how many keys those are, roughly. */
   otherClusters: byOutcome.extend({ keys: count }),
   latency: z.object({ source: histogram, here: histogram }),
-  /** Of blocking queries. */
+  /** The counts for blocking queries. */
   wake: z.object({ indexSteps: count, missedWakes: count }),
 });
 const cell = cellKey.extend(cellCounts.shape);
@@ -371,7 +371,7 @@ export const partSchema = z.object({
   notes: z.array(text).max(1_000),
   /** The other gateways, and when each last told a change. */
   peers: z.exactOptional(z.array(z.object({ name: text, roundTripMs: count, changedMs: count })).max(10_000)),
-  /** Of all rules together. */
+  /** The responses under all rules together. */
   responses,
   /** Only if asked for: gates do not need them. */
   subjects: z.exactOptional(subjectEvidenceSchema),

@@ -21,7 +21,7 @@ const rulesMax = 8;
 /** Marks that are closer than this share one line: a label of two numbers is as wide. */
 const markWidth = 44;
 const marksMax = 24;
-/** Of a shorter time the axis has seconds. */
+/** The axis shows seconds if the plot spans less than this. */
 const secondsSpanMs = 600_000;
 
 /**

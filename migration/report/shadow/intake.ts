@@ -70,7 +70,7 @@ export class Intake {
   /** Reads that were not sampled, since the last `flush`. They are too many to look their evidence up for each. */
   readonly #unsampled = new Map<PhaseRule, number>();
   readonly #sampler: ReadSampler;
-  /** Of the reads that `wants` has sampled. */
+  /** The statistical weight of each read that `wants` has sampled. */
   readonly #weights = new WeakMap<ApiRequest, number>();
   readonly #waiting: WaitingAnswer[] = [];
   readonly #countDropped: (by?: number) => void;

@@ -23,12 +23,12 @@ interface KeyVersion {
   readonly mayHaveHad: (index: number) => boolean;
 }
 
-/** So many keys or instances are looked at. */
+/** This many keys or instances are looked at. */
 const namesMax = 32;
 const cachedMax = 1000;
 /** The indexes of gateways are times in microseconds, and Consul counts its writes. */
 const gatewayIndexMin = 1e15;
-/** By so many of its writes Consul may be ahead of the copy. */
+/** By this many of its writes Consul may be ahead of the copy. */
 const aheadMax = 1e6;
 
 /** What a gateway's copy says about the things that clients ask for. Methods return undefined while nothing is copied. */

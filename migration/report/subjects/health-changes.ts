@@ -12,7 +12,7 @@ type Host = Health['failedHosts'][number];
 type Instance = Health['criticalInstances'][number];
 type Placed = Pick<Instance, 'host' | 'service'> & { readonly since?: string };
 
-/** For so long a critical instance may be one that a deploy restarts. */
+/** For this long a critical instance may be one that a deploy restarts. */
 const deployMsMax = 60_000;
 const locksShown = 3;
 

@@ -1,7 +1,7 @@
 import { z } from 'zod';
 import { count, type Immutable, time } from '../model-values.ts';
 
-/** Of each list of `health`. The latest failures are kept. */
+/** The most rows in each list of `health`. The latest failures are kept. */
 export const healthRowsMax = 2000;
 
 const named = z

@@ -3,7 +3,7 @@ import { classOf } from './outcomes.ts';
 import type { SavedSighting, ToldSighting } from './subject-model.ts';
 
 const sightingsMax = 10_000;
-/** A run of an outcome ends after so many requests of its kind without it. */
+/** A run of an outcome ends after this many requests of its kind without it. */
 const gapMax = 20;
 
 type Example = Pick<SavedSighting, 'example' | 'by'>;

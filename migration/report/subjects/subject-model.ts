@@ -108,7 +108,7 @@ const endedSession = z.object({
   id: text,
   client: text,
   atMs: z.number(),
-  /** The subjects for which it is counted as lost in the window. Left out: it was destroyed. */
+  /** The subjects for which it is counted as lost in the window. If omitted: it was destroyed. */
   lostFor: z.array(text).max(4).optional(),
 });
 export type EndedSession = z.infer<typeof endedSession>;
@@ -118,7 +118,7 @@ const example = z.object({ request: text, of: z.enum(['key', 'service']).optiona
 export type Example = z.infer<typeof example>;
 
 const savedSighting = z.object({
-  /** Of the subject. */
+  /** The id of the subject. */
   id: text,
   key: text,
   firstMs: z.number(),
@@ -128,7 +128,7 @@ const savedSighting = z.object({
   hits: count,
   from: z.number(),
   to: z.number(),
-  /** Of all runs before it, and of the longest one. */
+  /** The hits of all earlier runs, and the hits of the longest run. */
   earlierHits: count,
   longest: count,
   example: example.nullable(),

@@ -77,7 +77,7 @@ const misses = new Map([
 
 /** Subjects with one cause. */
 export interface Harm {
-  /** Of the most requests. */
+  /** The kind that most of the requests have. */
   readonly kind: string;
   readonly outcome: string;
   /** The subjects of the type that explains it best. */
@@ -226,7 +226,7 @@ export function lostText(hosts: readonly Subject[]): string {
 
 const catalogKinds = new Set(['dns', 'catalog-read', 'query']);
 
-/** A failure that begins so long after its window does not belong to the state in which the window found things. */
+/** A failure that begins this long after its window does not belong to the state in which the window found things. */
 const newAfterMs = 60_000;
 
 /** What one report says of a subject by itself. `isNew`: it used to be served or has just arrived, and is failing now. */

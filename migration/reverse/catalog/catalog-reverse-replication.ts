@@ -32,11 +32,11 @@ import { Task } from '../../../src/kernel/task.ts';
 import { until } from '../../../src/kernel/clock.ts';
 import { firstProblem, type Cause } from '../../ports/problem.ts';
 
-/** Changes that come close together are sent together. Guess. */
+/** Changes that come close together are sent together. The value is an estimate. */
 const settleMs = 200;
 /** The gateways' nodes and a hundred others are read at Consul this often, to find what Consul has lost. */
 const verifyMs = 60_000;
-/** The node of a gateway that this fleet has never heard of stays at Consul for so long. Guess. */
+/** The node of a gateway that this fleet has never heard of stays at Consul for this long. The value is an estimate. */
 const unknownNodeMs = 10 * 60_000;
 const retryMs = 2000;
 /** The retry interval while a step waits for the export. */

@@ -12,7 +12,7 @@ import { isAttachedNode } from '../../../src/state/catalog/attached-nodes.ts';
 
 /** Nodes that one round compares with Consul, so that a change does not wait behind thousands. */
 const comparedPerRound = 50;
-/** So many failed hosts are looked up at Consul in turn, at this interval, to find those on which Consul's agent is back. */
+/** This many failed hosts are looked up at Consul in turn, at this interval, to find those on which Consul's agent is back. */
 const [failedPerLook, failedLookMs] = [10, 5000];
 
 /** Whether a row of the catalog was written at the gateways. Undefined: Consul owns the catalog, and only light agents are exported. */

@@ -1,6 +1,6 @@
 import { backoffMs } from '../../../src/kernel/backoff.ts';
 
-/** Pauses between attempts to tell Consul of one entry. Guess. */
+/** Pauses between attempts to tell Consul of one entry. The value is an estimate. */
 const pace = { firstMs: 2000, ceilingMs: 60_000 };
 
 /** Refused entries that `status` names. */

@@ -6,7 +6,7 @@ import type { BatchBounds } from './key-queue.ts';
 const creationsPerBatch = 16;
 /** After this long a backlog, the new keys of different folders share transactions. */
 const behindMsMax = 10_000;
-/** A folder is flooded if so many of its new keys wait: at first, and after a long backlog. */
+/** A folder is flooded if this many of its new keys wait: at first, and after a long backlog. */
 const [floodKeys, lateFloodKeys, lateMs] = [500, 60, 60_000];
 /** How many waiting keys are counted for one batch. */
 const countedKeysMax = 5000;

@@ -16,7 +16,7 @@ export interface KeyPair {
   readonly index: number;
 }
 
-/** What a response should come to. Guesses. */
+/** What a response should come to. The values are estimates. */
 const bytesAim = 1024 * 1024;
 const namesCeiling = 4096;
 /** Callers look up several registers for each pair. Large values make that slower. */

@@ -93,7 +93,7 @@ async function largeSize({ dataDir = '' }: AgentConfig, consul: Api): Promise<st
   return length >= largeKeys ? count(length, 'key') : undefined;
 }
 
-/** Of the newest snapshot. Raft names each TERM-INDEX-MILLISECONDS. 0: there is none, or it cannot be read. */
+/** The size of the newest snapshot. Raft names each TERM-INDEX-MILLISECONDS. 0: there is none, or it cannot be read. */
 function snapshotBytes(directory: string): number {
   try {
     const names = readdirSync(directory).filter((name) => /^\d+-\d+-\d+$/.test(name));

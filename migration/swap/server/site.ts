@@ -81,7 +81,7 @@ export async function readSite(consul: Api): Promise<Site> {
   return { ...site, findings: [...site.findings, apart] };
 }
 
-/** Of the agent's datacenter. `role` is `node` for a host, and `consul` for a server. @throws StartupError */
+/** The live members of the agent's datacenter. `role` is `node` for a host, and `consul` for a server. @throws StartupError */
 export async function liveMembers(
   consul: Api,
   status = aliveStatus,

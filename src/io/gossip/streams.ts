@@ -14,7 +14,7 @@ export interface StreamsOptions extends ConnectionOptions {
   readonly greetingMsMax: number;
   /** After so long without data a stream is pinged. It is closed if that has no response in twice as long. */
   readonly silenceMsMax: number;
-  /** A stream without messages for so long is closed by the side that dialled it. */
+  /** A stream without messages for this long is closed by the side that dialled it. */
   readonly idleMs: number;
   /** For each stream of each peer. When it is full, new messages are dropped and counted. */
   readonly queueBytesMax: number;
@@ -36,7 +36,7 @@ const backoff = { firstMs: 100, ceilingMs: 3000 };
 const sweepMsMax = 1000;
 /** See `#doubt`. Twice this is less than a group's leader waits for its majority. */
 const doubtMs = 200;
-/** Messages wait for others to share their frame until so many bytes are queued. */
+/** Messages wait for others to share their frame until this many bytes are queued. */
 const gatheredBytesMax = 64 * 1024;
 
 interface Peer {

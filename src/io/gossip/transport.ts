@@ -59,7 +59,7 @@ export interface TransportOptions {
    * long.
    */
   readonly silenceMsMax?: number | undefined;
-  /** Streams without messages for so long are closed: a minute by default. */
+  /** Streams without messages for this long are closed: a minute by default. */
   readonly idleMs?: number | undefined;
   /**
    * Queue of one stream of one peer: 16 MiB by default, or a single larger message. When it is full, new ones are

@@ -44,11 +44,16 @@ export interface Listed {
  * So a looping writer evicts its own changes, and not even the first ones, which have the last good value.
  */
 const Rank = { frequent: 0, transient: 1, ordinary: 2, rare: 3 } as const;
-const [shortLivedMs, recentMs, manyChanges, largeShare] = [3_600_000, 600_000, 10, 1 / 16];
+/** A change is `rare` if the value that it replaced had lasted this long. */
+const shortLivedMs = 3_600_000;
+/** A change is `frequent` if its key had `manyChanges` within this time, or changes that take `largeShare` of the history. */
+const recentMs = 600_000;
+const manyChanges = 10;
+const largeShare = 1 / 16;
 
 /** The history uses at most half of the disk's room beyond this margin, so it is empty before writes are refused. */
 export const diskMarginBytes = 16 * 1024 * 1024;
-/** One transaction deletes about so much, which bounds SQLite's log. */
+/** One transaction deletes about this much, which bounds SQLite's log. */
 const deletedBytesMax = 1024 * 1024;
 /** Gaps of one reason that are closer than this become one. */
 const gapsJoinMs = 600_000;

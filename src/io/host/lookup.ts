@@ -11,7 +11,7 @@ import { hasUsualOrder, parsedFile, parseHosts, parseResolvConf } from './resolv
 // here, and DNS is asked without a thread. The system gets only names that neither knows: it may have other sources, such as mDNS.
 
 export interface NameSources {
-  /** Has hosts, resolv.conf and nsswitch.conf. */
+  /** The directory with hosts, resolv.conf and nsswitch.conf. */
   readonly directory: string;
   /** Default: those of the system. */
   readonly servers?: readonly string[];

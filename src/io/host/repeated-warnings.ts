@@ -1,7 +1,7 @@
 import type { LogLine } from '../../kernel/log-line.ts';
 
 const periodMs = 60_000;
-/** Of one message in a period. Several are let through, since their fields may name different members or keys. */
+/** How often one message is logged in a period. Several are let through, since their fields may name different members or keys. */
 const linesMax = 5;
 
 /** Keeps a warning that repeats from filling the log. What is left out is counted in one line at the end of the period. */

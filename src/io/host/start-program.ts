@@ -14,9 +14,9 @@ import { openLibc } from './libc.ts';
 export interface ProgramOptions {
   /** In addition to the environment of this process. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Left out: /dev/null. */
+  /** If omitted: /dev/null. */
   readonly input?: 'inherit' | { readonly text: string } | undefined;
-  /** Gets standard output and standard error, in the order in which they were written. Left out: both are inherited. */
+  /** Gets standard output and standard error, in the order in which they were written. If omitted: both are inherited. */
   readonly onOutput?: (chunk: Buffer) => void;
   /** Gets standard error in place of `onOutput`. */
   readonly onErrors?: (chunk: Buffer) => void;

@@ -7,7 +7,7 @@ import { SortedMap } from './sorted-map.ts';
 /** Each write is noted in all projections of its kind. A large service has two. */
 const projectionsMax = 64;
 
-/** A projection that nobody reads is dropped once so many keys more than it has were written. */
+/** A projection that nobody reads is dropped once this many keys more than it has were written. */
 const staleKeysSpare = 1000;
 
 /** `items` shows the newest state of the store, except at `staleKeys`. It is never changed: readers may still have it. */

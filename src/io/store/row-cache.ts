@@ -1,7 +1,7 @@
 import type { Row } from '../../state/store.ts';
 import { RegisterMap } from './register-map.ts';
 
-/** Memory of an entry without its key and value, in bytes. Guess. */
+/** Memory of an entry without its key and value, in bytes. The value is an estimate. */
 const entryBytes = 300;
 
 /** Rows with larger values are not cached, because a few of them would displace all others. */

@@ -35,7 +35,7 @@ export interface PresentRows {
   keyPages(kind: Kind, to: string | undefined): PageReader<KeyRow>;
 }
 
-/** SQLite reads so many whole rows in some tenths of a millisecond. */
+/** SQLite reads this many whole rows in some tenths of a millisecond. */
 const rowsPerPage = 64;
 
 /**

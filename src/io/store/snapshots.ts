@@ -3,7 +3,7 @@ import type { KeyRange, Row } from '../../state/store.ts';
 import { Projections } from './projections.ts';
 import { StoreSnapshot, type PresentRows } from './snapshot.ts';
 
-/** Memory of a before-image without its key and value, and of an empty snapshot, in bytes. Guess. */
+/** Memory of a before-image without its key and value, and of an empty snapshot, in bytes. The value is an estimate. */
 const overheadBytes = 300;
 
 /** What all retained snapshots together may take, in bytes. Guess: a read at the oldest one goes through all of it. */

@@ -25,7 +25,7 @@ export interface Job {
   changes(prefix: string): boolean;
   /** The trees that it deletes, and the other keys that it writes. Undefined for a restore. */
   readonly trees?: { readonly prefixes: readonly string[]; readonly keys: readonly string[] };
-  /** Of the command. It is final after the first part, except for a restore. */
+  /** The outcome of the command. It is final after the first part, except for a restore. */
   readonly outcome: CommandOutcome;
   /** What a later leader needs to resume the job after the latest part (`resumeJob`). Null if no other server can resume it. */
   readonly memo: Uint8Array | null;
@@ -33,7 +33,7 @@ export interface Job {
   finishLocally?(scope: WriteScope): void;
 }
 
-/** A part ends after so many full log entries, of 128 registers or `entryBytesMax`, or after so many rows were looked at. */
+/** A part ends after this many full log entries, of 128 registers or `entryBytesMax`, or after this many rows were looked at. */
 const entriesPerPart = 4;
 const rowsPerPart = 2000;
 const entryBytesMax = 256 * 1024;

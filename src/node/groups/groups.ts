@@ -65,7 +65,7 @@ const none: readonly never[] = [];
 const seatMeta = 'seat';
 /** How long a planned stop waits for another leader, and for the change of seats before a server leaves. */
 const [handoverMsMax, resignationMsMax] = [1500, 5000];
-/** A server with a full disk that gets the lead back keeps it so long, since its successor may be unable to win. */
+/** A server with a full disk that gets the lead back keeps it this long, since its successor may be unable to win. */
 const handoverPauseMs = 10_000;
 /** How often a leader looks whether seats have to change. */
 const seatsEveryMs = 100;

@@ -16,7 +16,7 @@ export interface SeatUpkeepOptions {
   readonly emit: (effect: Effect) => void;
 }
 
-/** A leader sends heartbeats to so many spares at most. */
+/** A leader sends heartbeats to this many spares at most. */
 const sparesMax = 8;
 /** A leader warns of a standby whose round trip stays above `nearMsMax` for `farForMs`. */
 const [nearMsMax, farForMs, warnEveryMs] = [10, 120_000, 3_600_000];

@@ -1,4 +1,4 @@
-/** So many are kept one by one. Older ones count as ambiguous together. */
+/** This many are kept one by one. Older ones count as ambiguous together. */
 const keptMax = 8192;
 
 /**

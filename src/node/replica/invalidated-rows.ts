@@ -65,7 +65,7 @@ class Search {
     if (verdict.kind === 'over') this.#found.set(`${kind} ${key}`, { row, origin, zone: verdict.zone });
   }
 
-  /** Has `finish` search the remaining rows of a log from a seq on, of these terms only. */
+  /** Makes `finish` search the remaining rows of a log from a seq on, of these terms only. */
   log(origin: Origin, fromSeq: number, terms: readonly number[]): void {
     const firstSeqs = this.#logs.get(origin) ?? new Map<number, number>();
     for (const term of terms) firstSeqs.set(term, Math.min(fromSeq, firstSeqs.get(term) ?? Infinity));

@@ -9,7 +9,7 @@ import type { Effect, Input, Pool } from '../machine-port.ts';
 import type { Replica } from './replica.ts';
 import type { Swim } from '../../swim/swim.ts';
 
-/** Deleting a tree of so many keys takes about 10 ms. */
+/** Deleting a tree of this many keys takes about 10 ms. */
 const largeTreeKeys = 500;
 /** A scan needs more pages for fewer keys only if their values are large. Those are slow to delete too. */
 const largeTreePages = 8;

@@ -10,7 +10,7 @@ import { compareCursors, type Cursor, type DottedRecord, type Page } from '../..
 import type { Row, SetAside } from '../../state/store.ts';
 import type { ReplicaCore } from './replica-core.ts';
 
-/** What a row counts beside its key and value. Guess. */
+/** What a row counts beside its key and value. The value is an estimate. */
 const recordBytes = 64;
 
 /** See `ReplicatedLog.read`. */

@@ -95,7 +95,7 @@ export class Origins {
     return this.#headSeq;
   }
 
-  /** This gateway has logged so many entries. */
+  /** This gateway has logged this many entries. */
   advance(entries: number): void {
     this.#headSeq += entries;
   }

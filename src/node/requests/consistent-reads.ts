@@ -12,7 +12,7 @@ import type { Confirm, ConfirmReply, LogPosition, RpcMessage } from './rpc-messa
 export interface ConfirmedZone {
   readonly prefix: string;
   readonly ownerId: string;
-  /** Of the grant in force; 0 for what a gateway writes for itself, outside of all zones. */
+  /** The term of the grant in force; 0 for what a gateway writes for itself, outside of all zones. */
   readonly term: number;
 }
 
@@ -73,7 +73,7 @@ interface Asked {
   readonly zones: readonly string[];
   /** When the question is repeated. */
   againMs: number;
-  /** Of the group's leader that was asked last. */
+  /** The ballot of the group's leader that was asked last. */
   ballot?: number | undefined;
 }
 

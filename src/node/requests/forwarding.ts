@@ -38,7 +38,7 @@ const pendingMax = 50_000;
 /** How much longer than other commands the deletion of a tree may take at a group. */
 const jobMsMax = 300_000;
 
-/** On slow disks a command of a group may wait for so many flushes in a row, at this server and at others. */
+/** On slow disks a command of a group may wait for this many flushes in a row, at this server and at others. */
 const flushesMax = 6;
 
 /** How often the commands that wait for other gateways are checked for a client that has left. */

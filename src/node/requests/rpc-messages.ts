@@ -39,7 +39,7 @@ export interface Forward {
   readonly command: ForwardedCommand;
   /** Set where the owner is a group. */
   readonly route?: GroupRoute;
-  /** Of an `AuthoredCommand`. */
+  /** The author, if the command is an `AuthoredCommand`. */
   readonly author?: Author;
   /**
    * With a command that takes locks: the gateways that have stored its intents. The owner asks all others (`IntentRequests`).

@@ -2,7 +2,7 @@ import type { Instant } from '../../kernel/instant.ts';
 import { SessionTimers } from '../../state/sessions/timers.ts';
 import type { Replica } from '../replica/replica.ts';
 
-/** So many expired sessions end in one batch. */
+/** This many expired sessions end in one batch. */
 const expiredAtOnce = 128;
 
 /**

@@ -83,7 +83,7 @@ export interface AclBootstrapOrder {
    * configuration names the secret; nothing happens where such a token exists.
    */
   readonly by: 'request' | 'reset' | 'configured';
-  /** Of a `reset`; else 0. */
+  /** The index that a `reset` names; otherwise 0. */
   readonly resetIndex: number;
 }
 

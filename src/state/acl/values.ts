@@ -45,7 +45,7 @@ export interface AclToken extends AclGrants {
   /** The same time twice: as answers show it, and in milliseconds since the epoch. '' and 0: it does not expire. */
   readonly expirationTime: string;
   readonly expiresMs: number;
-  /** Of a token from Consul's first ACLs, which had rules of their own and no policies; else both are ''. */
+  /** Set for a token from Consul's legacy ACLs, which had rules of their own and no policies; otherwise both are ''. */
   readonly legacyType: '' | 'client' | 'management';
   readonly legacyRules: string;
 }

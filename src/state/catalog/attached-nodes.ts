@@ -47,13 +47,13 @@ interface Publish {
   readonly generation: number;
   readonly entries: HostEntries;
   readonly health: CheckValue;
-  /** Left out: the node's coordinate stays as it is. */
+  /** If omitted: the node's coordinate stays as it is. */
   readonly coordinate?: Coordinate;
   /** Ids of the services whose tags the host has just changed. Others with EnableTagOverride keep the catalog's tags. */
   readonly retagged: readonly string[];
   /** The host has no token, so what has been deregistered is left out, and the node keeps its reconnect timeout. */
   readonly onlyExisting?: boolean;
-  /** Of the entries that the catalog lacks, only these are added. Left out: all. */
+  /** Of the entries that the catalog lacks, only these are added. If omitted: all. */
   readonly additions?: Additions;
 }
 

@@ -71,7 +71,7 @@ export interface Instance extends FoundService {
   readonly node: FoundNode;
 }
 
-/** From so many instances on, a service is read from projections. Smaller ones are not worth the memory. */
+/** From this many instances on, a service is read from projections. Smaller ones are not worth the memory. */
 const largeService = 256;
 
 function isSnapshot(view: RowView): view is Snapshot {

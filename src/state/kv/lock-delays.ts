@@ -19,7 +19,7 @@ export interface LockDelay {
 }
 
 /**
- * Grants no lock on this key for so long, because the session that held it has ended. A gateway's lock-delays are local
+ * Grants no lock on this key for this long, because the session that held it has ended. A gateway's lock-delays are local
  * rows. Those of a group are replicated, so that its next leader has them.
  */
 export function startLockDelay(scope: WriteScope, key: string, delayMs: number): void {

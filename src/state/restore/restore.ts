@@ -33,13 +33,13 @@ import { restoreSessions } from './sessions.ts';
 export interface Restore {
   readonly kind: 'restore';
   readonly archive: ReadView;
-  /** What was compared already. Left out: everything is compared now. */
+  /** What was compared already. If omitted: everything is compared now. */
   readonly diff?: Pick<ArchiveDiff, 'result'>;
   /** Name of this gateway's node. */
   readonly ownNode: string;
   /** Node name of the gateway that made the archive. That gateway may be gone. */
   readonly archiveNode: string;
-  /** Left out: everything, for which one writer must own all zones. */
+  /** If omitted: everything, for which one writer must own all zones. */
   readonly part?: RestorePart;
 }
 

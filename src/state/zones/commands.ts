@@ -112,7 +112,7 @@ export function grantOnward(
   );
 }
 
-/** Lock-delays that one grant carries at most, since grants are kept permanently. Guess. */
+/** Lock-delays that one grant carries at most, since grants are kept permanently. The value is an estimate. */
 const lockDelaysMax = 500;
 
 function lockDelaysProblem(scope: WriteScope, prefix: string): Refusal | undefined {

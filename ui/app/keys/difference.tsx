@@ -3,7 +3,7 @@ import { visible } from '../parts/text.ts';
 import type { Editor } from '../editor/editor.ts';
 import { plural } from '../../../compat/text/format.ts';
 
-/** A browser lays out so many lines of a hunk, and so many hunks, without a pause. */
+/** A browser lays out this many lines of a hunk, and this many hunks, without a pause. */
 const shownMax = 200;
 
 const marked = (mark: string, lines: readonly string[]): string =>

@@ -18,7 +18,7 @@ import { plural } from '../../../compat/text/format.ts';
 
 const statusEveryMs = 1000;
 
-/** So many gateways and zones of a region are drawn. The page of gateways lists all. */
+/** This many gateways and zones of a region are drawn. The page of gateways lists all. */
 const drawnMax = 12;
 
 /** The fleet as a picture: each region with its groups, leaders and zones, and what needs attention. */

@@ -4,7 +4,7 @@ import { useRights } from '../rights.ts';
 import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
 import { plural } from '../../../compat/text/format.ts';
 
-/** A browser shows so many rows at once without a pause. */
+/** A browser shows this many rows at once without a pause. */
 const rowsMax = 200;
 
 export interface Column<T> {

@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import { operationsMax, type KeyOperation } from '../../evidence/linearizability.ts';
 
-/** Guess. */
+/** The value is an estimate. */
 const keysMax = 512;
 const ageMsMax = 60_000;
 

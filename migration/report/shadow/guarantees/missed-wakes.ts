@@ -3,7 +3,7 @@ import { LRUCache } from 'lru-cache';
 import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { NormalizedAnswer } from '../answers/normalize.ts';
 
-/** Guess. */
+/** The value is an estimate. */
 const questionsMax = 5_000;
 
 interface Seen {

@@ -25,7 +25,7 @@ export interface ReadChecks {
   readonly monotonicReads: boolean | undefined;
 }
 
-/** Pairs of a client and a key. Guess. */
+/** Pairs of a client and a key. The value is an estimate. */
 const rememberedMax = 50_000;
 
 /**

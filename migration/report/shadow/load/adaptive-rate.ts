@@ -1,4 +1,4 @@
-/** Guesses. */
+/** The values are estimates. */
 export const adaptiveRateLimits = {
   /** The event loop is busy above this share of its time, and free below the other. */
   busyLoad: 0.8,

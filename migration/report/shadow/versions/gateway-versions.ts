@@ -17,7 +17,7 @@ export interface GatewayVersionsOptions {
   readonly monoMs: () => number;
   /** Whether the arrivals of a key, or else of the catalog, are recorded. */
   readonly isRecorded: (key?: string) => boolean;
-  /** With `skipped`, the row was not recorded, and stands for so many changes of its commit. */
+  /** With `skipped`, the row was not recorded, and stands for this many changes of its commit. */
   readonly onArrival: (row: Row, isFromConsul: boolean, skipped?: number) => void;
   /** Consul's timeline. Undefined: not known. */
   readonly timeline: () => number | undefined;

@@ -17,7 +17,7 @@ interface Read extends Pick<ClientAnswer, 'startMs' | 'endMs' | 'readMs' | 'weig
   readonly isForwarded?: boolean;
   /** It was to be compared and was not. Replication may not have found a change yet, so nothing bounds its staleness. */
   readonly isUncompared?: boolean;
-  /** The bounds that Consul's responses give. Left out: it was not compared. */
+  /** The bounds that Consul's responses give. If omitted: it was not compared. */
   readonly byConsul?: readonly [lowMs: number, highMs: number] | undefined;
 }
 

@@ -9,7 +9,7 @@ import type { Sql, Statement } from './sql.ts';
 import { RowCache } from '../row-cache.ts';
 import { SqlitePages } from './pages.ts';
 
-/** Memory of the row cache. Guess. */
+/** Memory of the row cache. The value is an estimate. */
 const rowCacheBytesMax = 4 * 1024 * 1024;
 
 /** A connection to the database, and what is kept in memory of the state that it shows. */

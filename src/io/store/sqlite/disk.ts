@@ -12,7 +12,7 @@ const checkpointPagesDefault = 600;
 /** No commit can begin during the three flushes of a checkpoint. So after a flush this slow, the log may grow so many times as long. */
 const [slowFlushMs, slowDiskFactor] = [250, 20];
 
-/** To ask SQLite for that length costs as much as a write. So it is asked after about so many pages. */
+/** To ask SQLite for that length costs as much as a write. So it is asked after about this many pages. */
 const unmeasuredPagesMax = 64;
 
 /** After a huge commit, such as a restore, the file of the log is shortened to this. */
@@ -76,7 +76,7 @@ export class SqliteDisk {
     return this.#error;
   }
 
-  /** Whether a checkpoint is due, after a commit of about so many pages. */
+  /** Whether a checkpoint is due, after a commit of about this many pages. */
   isLogLong(pages: number): boolean {
     this.#unmeasuredPages += pages;
     if (this.#unmeasuredPages < unmeasuredPagesMax) return false;

@@ -58,7 +58,7 @@ export class SqliteFile {
     if (open.lock !== undefined) this.disk = new SqliteDisk(open, checkpointPages);
   }
 
-  /** Call it when a commit of about so many pages is on disk. */
+  /** Call it when a commit of about this many pages is on disk. */
   checkpointIfDue(pages: number): void {
     if (!this.#isInUse && this.disk?.isBusy === false && this.disk.isLogLong(pages))
       this.disk.startCheckpoint(() => this.#shortenLog());

@@ -1,4 +1,4 @@
-/** Reads so many bytes of a database file at an offset. */
+/** Reads this many bytes of a database file at an offset. */
 export type ReadAt = (offset: number, bytes: number) => Promise<Buffer>;
 
 export interface FreePages {

@@ -1,7 +1,7 @@
 /** What the store uses of a connection of better-sqlite3, so that one on another thread can stand in for it. */
 export interface Sql {
   prepare(sql: string): Statement;
-  /** Left out: statements throw once SQLite has rolled back by itself. */
+  /** If omitted: statements throw once SQLite has rolled back by itself. */
   readonly inTransaction?: boolean;
 }
 

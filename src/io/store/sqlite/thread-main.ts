@@ -5,7 +5,7 @@ import Database from 'better-sqlite3';
 // The program of a `SqliteThread`. It imports nothing of the project, so that Node can run it without a build.
 
 export interface ThreadData {
-  /** Of the database, as SQLite is to open it. */
+  /** The name under which SQLite is to open the database. */
   readonly name: string;
   readonly port: MessagePort;
   /** Counts the replies. The first one says that the database is open. */

@@ -3,7 +3,7 @@ import { MessageChannel, receiveMessageOnPort, Worker, type MessagePort } from '
 import type { Sql, Statement } from './sql.ts';
 import type { StatementRequest, ThreadData, ThreadReply, ThreadRequest } from './thread-main.ts';
 
-/** A thread that does not reply for so long is taken for dead: to its start, and to a statement. */
+/** A thread that does not reply for this long is taken for dead: to its start, and to a statement. */
 const [startMsMax, replyMsMax] = [20_000, 600_000];
 
 const rowsPerPage = 150;
@@ -68,12 +68,12 @@ export class SqliteThread implements Sql {
     }
   }
 
-  /** Has a statement run with each list of parameters, and does not wait for that. */
+  /** Runs a statement with each list of parameters on the other thread, and does not wait for it. */
   start(sql: string, calls: StatementRequest['calls'] = [[]]): void {
     this.#request({ kind: 'statement', sql, shape: undefined, method: 'run', calls });
   }
 
-  /** Has SQLite's log moved into the file of the database, of which this is a descriptor. */
+  /** Starts to move SQLite's log into the database file, whose descriptor is given. */
   startCheckpoint(descriptor: number): void {
     this.#request({ kind: 'checkpoint', descriptor });
   }
