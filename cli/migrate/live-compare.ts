@@ -8,7 +8,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { listFlag, textFlag } from '../../compat/client/flags.ts';
 import { addClientFlags } from '../../compat/client/client-flags.ts';
-import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
+import { sendCommand, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderRehearsal, renderVerification } from './live-text.ts';
 import { printable } from '../../compat/text/table.ts';
 import { parseFileJson } from '../../migration/report/file-json.ts';
@@ -38,7 +38,7 @@ function registerVerify(migrate: Command): void {
     .addHelpText('after', '\nExit codes: 0 equal; 1 different, or could not be compared.')
     .action(async (prefix: string | undefined, flags: MigrateFlags & { readonly kind?: string }) => {
       const body = { prefix, kind: flags.kind };
-      process.exitCode = await sendOrder<Verification>(
+      process.exitCode = await sendCommand<Verification>(
         flags,
         'Error comparing',
         'verify',
@@ -67,7 +67,7 @@ function registerRepair(migrate: Command): void {
       process.exitCode = 2;
       return;
     }
-    process.exitCode = await sendOrder<{ readonly queued: number; readonly passedOver: number }>(
+    process.exitCode = await sendCommand<{ readonly queued: number; readonly passedOver: number }>(
       flags,
       'Error repairing',
       'repair',
@@ -134,7 +134,14 @@ function registerRehearse(migrate: Command): void {
     .addHelpText('after', '\nExit codes: 0 it succeeded; 1 it failed.')
     .action(async (flags: MigrateFlags) => {
       const isDone = ({ ok: wentWell }: RehearsalReport): boolean => wentWell;
-      process.exitCode = await sendOrder(flags, 'Error rehearsing', 'rehearse', {}, renderRehearsal, isDone);
+      process.exitCode = await sendCommand(
+        flags,
+        'Error rehearsing',
+        'rehearse',
+        {},
+        renderRehearsal,
+        isDone,
+      );
     });
 }
 
@@ -173,7 +180,7 @@ function registerContested(migrate: Command): void {
       process.exitCode =
         keys === undefined
           ? await showAnswer(flags, 'Error', question, renderContested)
-          : await sendOrder(
+          : await sendCommand(
               flags,
               'Error',
               'quarantine/drop',

@@ -3,7 +3,7 @@ import { plural } from '../../compat/text/format.ts';
 import { jsonFlag } from '../fleet/fleet-client.ts';
 import { textFlag } from '../../compat/client/flags.ts';
 import { addClientFlags } from '../../compat/client/client-flags.ts';
-import { sendOrder, type MigrateFlags } from './live-request.ts';
+import { sendCommand, type MigrateFlags } from './live-request.ts';
 
 // The commands that pause and resume replication, accept another Consul cluster, and send all requests back to Consul.
 
@@ -27,7 +27,7 @@ function registerPause(migrate: Command): void {
   ).action(async (flags: MigrateFlags & { readonly reason: string }) => {
     const { reason } = flags;
     const paused = (): string => 'Replication is paused.';
-    process.exitCode = await sendOrder(flags, 'Error pausing', 'pause', { reason }, paused);
+    process.exitCode = await sendCommand(flags, 'Error pausing', 'pause', { reason }, paused);
   });
   addClientFlags(
     migrate
@@ -36,7 +36,7 @@ function registerPause(migrate: Command): void {
       .description('Ends `pause`.')
       .addOption(jsonFlag()),
   ).action(async (flags: MigrateFlags) => {
-    process.exitCode = await sendOrder(
+    process.exitCode = await sendCommand(
       flags,
       'Error resuming',
       'resume',
@@ -64,7 +64,7 @@ function registerBreaker(migrate: Command): void {
       return;
     }
     const body = { prefix, allow: answer === 'allow' };
-    process.exitCode = await sendOrder(flags, 'Error answering', 'breaker', body, () => 'Answered.');
+    process.exitCode = await sendCommand(flags, 'Error answering', 'breaker', body, () => 'Answered.');
   });
 }
 
@@ -82,7 +82,7 @@ function registerAcceptSource(migrate: Command): void {
   ).action(async (flags: MigrateFlags & { readonly reason: string }) => {
     const { reason } = flags;
     const accepted = (): string => 'The cluster is accepted: everything is compared with it.';
-    process.exitCode = await sendOrder(flags, 'Error accepting', 'accept-source', { reason }, accepted);
+    process.exitCode = await sendCommand(flags, 'Error accepting', 'accept-source', { reason }, accepted);
   });
 }
 
@@ -106,7 +106,7 @@ function registerPanic(migrate: Command): void {
       .addOption(textFlag('reason', 'text', 'Why. Kept with the rules.'))
       .addOption(jsonFlag()),
   ).action(async (prefix: string | undefined, flags: MigrateFlags & { readonly reason?: string }) => {
-    process.exitCode = await sendOrder<PanicAnswer>(
+    process.exitCode = await sendCommand<PanicAnswer>(
       flags,
       'Error',
       'panic',

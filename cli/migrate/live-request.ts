@@ -23,18 +23,18 @@ export function showAnswer<T>(
   });
 }
 
-/** As `showAnswer`, for a request. `isDone`: whether the answer says that it was carried out. */
-export async function sendOrder<T>(
+/** As `showAnswer`, for a command that changes the migration. `isDone`: whether the answer says that it was carried out. */
+export async function sendCommand<T>(
   flags: MigrateFlags,
   failed: string,
-  order: string,
+  command: string,
   body: object,
   render: (answer: T) => string,
   isDone: (answer: T) => boolean = () => true,
 ): Promise<number> {
   let done = true;
   const code = await withGateway(flags, failed, async (api) => {
-    const answer = await api.own<T>('PUT', `${base}/${order}`, body);
+    const answer = await api.own<T>('PUT', `${base}/${command}`, body);
     done = isDone(answer);
     return flags.json === true ? JSON.stringify(answer, null, 2) : render(answer);
   });

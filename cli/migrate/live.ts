@@ -11,7 +11,7 @@ import { addClientFlags } from '../../compat/client/client-flags.ts';
 import { registerComparisons } from './live-compare.ts';
 import { registerCopying } from './live-copying.ts';
 import { registerLiveReport } from './live-report.ts';
-import { sendOrder, showAnswer, type MigrateFlags } from './live-request.ts';
+import { sendCommand, showAnswer, type MigrateFlags } from './live-request.ts';
 import { renderPlan, renderStatus, renderStep } from './live-text.ts';
 import { registerZones } from './live-zones.ts';
 import { registerRun } from './run.ts';
@@ -152,7 +152,7 @@ or not yet applied by every gateway (the output says which); 2 usage.`,
       // A step to local-reads may be a rollback, which must not wait for a report.
       if (flags.json !== true && (phase === 'cutover' || (phase === 'local-reads' && dryRun === true)))
         await warnOfUnserved(flags);
-      process.exitCode = await sendOrder<StepReport>(
+      process.exitCode = await sendCommand<StepReport>(
         flags,
         'Error stepping',
         'step',

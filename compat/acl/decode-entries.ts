@@ -1,5 +1,5 @@
 import { err, ok, type Result } from '../../src/kernel/result.ts';
-import type { AclGrantsOrder, AclLink } from '../../src/state/acl/links.ts';
+import type { AclGrantsInput, AclLink } from '../../src/state/acl/links.ts';
 import type { AclAuthMethod, AclBindingRule, AclToken } from '../../src/state/acl/values.ts';
 import { canonicalSessionId } from '../../src/state/sessions/id.ts';
 import { isIdentityName } from './identities.ts';
@@ -74,7 +74,7 @@ export function decodeGrants(
   fields: GoFields,
   on: 'token' | 'role',
   isLocal: boolean,
-): Result<AclGrantsOrder, string> {
+): Result<AclGrantsInput, string> {
   const serviceIdentities = mergedServiceIdentities(
     itemsOf(fields, 'ServiceIdentities', (item) => ({
       name: item.string('ServiceName'),
@@ -101,13 +101,13 @@ export function decodeGrants(
   return ok({ policies: linksOf(fields, 'Policies'), serviceIdentities, nodeIdentities, templatedPolicies });
 }
 
-function unique(identities: AclGrantsOrder['nodeIdentities']): AclGrantsOrder['nodeIdentities'] {
+function unique(identities: AclGrantsInput['nodeIdentities']): AclGrantsInput['nodeIdentities'] {
   const byText = new Map(identities.map((each) => [`${each.name}\0${each.datacenter}`, each]));
   return [...byText.values()];
 }
 
 function serviceProblem(
-  { name, datacenters }: AclGrantsOrder['serviceIdentities'][number],
+  { name, datacenters }: AclGrantsInput['serviceIdentities'][number],
   on: string,
   isLocal: boolean,
 ): string | undefined {
@@ -122,7 +122,7 @@ function serviceProblem(
 }
 
 function nodeProblem(
-  { name, datacenter }: AclGrantsOrder['nodeIdentities'][number],
+  { name, datacenter }: AclGrantsInput['nodeIdentities'][number],
   on: string,
 ): string | undefined {
   if (name === '') return `Node identity is missing the node name field on this ${on}`;
@@ -133,7 +133,7 @@ function nodeProblem(
 }
 
 function templatedProblem(
-  { template, name }: AclGrantsOrder['templatedPolicies'][number],
+  { template, name }: AclGrantsInput['templatedPolicies'][number],
   on: string,
 ): string | undefined {
   if (template === '') return `templated policy is missing the template name field on this ${on}`;

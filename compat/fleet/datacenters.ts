@@ -4,7 +4,8 @@ import type { ReadView } from '../../src/state/store.ts';
 
 /**
  * All known datacenters: this one first, the others by the median round trip to their gateways, and by name where it
- * was not measured. This is Consul's order. With `view`, the homes of copies count even if the WAN pool has forgotten them.
+ * was not measured. This is Consul's order. With `view`, the datacenters of which this one has copies count even if the WAN pool
+ * has forgotten them.
  */
 export function knownDatacenters(
   own: string,

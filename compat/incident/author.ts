@@ -8,7 +8,7 @@ import { nodeHeader, type ApiRequest, type Write } from '../wire/http.ts';
 import type { ShownAuthor } from './bodies.ts';
 import { shownKey } from '../text/format.ts';
 
-const abroad = 'another datacenter';
+const otherDatacenter = 'another datacenter';
 
 /** A registration can end a session, and with it a lock. That does not make its client the author of the key. */
 const authored = new Set<AuthoredCommand['kind']>([
@@ -23,12 +23,12 @@ const authored = new Set<AuthoredCommand['kind']>([
 export function withAuthor(write: Write, request: ApiRequest): Write {
   if (!authored.has(write.command.kind)) return write;
   const { caller, remoteAddress } = request;
-  const isAbroad = request.isInProcess === true;
+  const isOtherDatacenter = request.isInProcess === true;
   const named = clientHost(request.header(nodeHeader), request.header('x-forwarded-for'), remoteAddress);
   const author: Author = {
     token: (caller.accessorId || (isUnrestricted(caller) ? '' : 'anonymous')).slice(0, authorCharsMax),
-    host: isAbroad ? abroad : flat(hostName(named).slice(0, authorCharsMax)),
-    address: isAbroad ? abroad : hostName(remoteAddress),
+    host: isOtherDatacenter ? otherDatacenter : flat(hostName(named).slice(0, authorCharsMax)),
+    address: isOtherDatacenter ? otherDatacenter : hostName(remoteAddress),
     ...(caller.accessorId &&
       caller.description && {
         description: flat(caller.description.slice(0, authorCharsMax)),

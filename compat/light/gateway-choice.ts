@@ -23,7 +23,7 @@ const penaltyMs = 500;
 /** Once a hindered gateway would take it, an agent without a gateway waits this long for a sound one. Its host is about to turn critical. */
 const soundMsMax = 1000;
 /** Gateways of other regions are asked this much later. It is longer than `soundMsMax`, so an election at home drives no host away. */
-const abroadMs = 1500;
+const otherRegionMs = 1500;
 /** Before a host changes its home, it measures both regions this many times more. */
 const confirmations = 4;
 /** Within its region, an agent moves to a gateway that is this much nearer. For less load it accepts half of that in the other direction. */
@@ -106,9 +106,11 @@ export class GatewayChoice {
     present: string,
   ): Promise<{ readonly gateway: string | undefined; readonly isComplete: boolean }> {
     const list = this.#list;
-    if (list.isAbroad(present))
+    if (list.isInOtherRegion(present))
       return { gateway: (await this.#askRegion(list.home))?.url, isComplete: false };
-    const asked = list.all.filter((url) => url === present || !(list.isOutdated(url) || list.isAbroad(url)));
+    const asked = list.all.filter(
+      (url) => url === present || !(list.isOutdated(url) || list.isInOtherRegion(url)),
+    );
     const others = list.isPinned ? [] : list.regions.filter((region) => region !== list.home);
     const [answers] = await Promise.all([
       Promise.all(asked.map((url) => this.#ask(url))),
@@ -118,7 +120,7 @@ export class GatewayChoice {
     if (newHome !== undefined) return { gateway: newHome, isComplete: false };
     const sound = answers.filter((each) => each !== undefined);
     // A seed may have turned out to be in another region.
-    const all = sound.filter(({ url }) => !list.isAbroad(url));
+    const all = sound.filter(({ url }) => !list.isInOtherRegion(url));
     const own = all.find(({ url }) => url === present);
     if (own === undefined) return { gateway: undefined, isComplete: false };
     const nearer = all.filter(({ ms }) => ms < own.ms - nearerMs).toSorted((a, b) => a.ms - b.ms);
@@ -203,8 +205,9 @@ export class GatewayChoice {
       };
       const cancels = gateways.map((gateway) => {
         const lateMs = gateway === failed || this.#list.isOutdated(gateway) ? penaltyMs : 0;
-        const abroad = this.#list.isAbroad(gateway) ? abroadMs : 0;
-        const afterMs = gateways.length === 1 ? 0 : lateMs + abroad + this.#ports.random() * equallyNearMs;
+        const otherRegionDelayMs = this.#list.isInOtherRegion(gateway) ? otherRegionMs : 0;
+        const afterMs =
+          gateways.length === 1 ? 0 : lateMs + otherRegionDelayMs + this.#ports.random() * equallyNearMs;
         return this.#ports.setTimer(afterMs, () => void ask(gateway));
       });
     });

@@ -337,8 +337,8 @@ export class GatewayLink {
   /** `ms`: the time for a host that is in its home region. */
   #rechooseAfter(gateway: string, ms: number): void {
     const { ports, gateways } = this.#options;
-    const untilHomeMs = gateways.isAbroad(gateway) ? returnMs : ms;
-    const isNew = !this.#choice.hasChosenRegion || gateways.isAbroad(gateway);
+    const untilHomeMs = gateways.isInOtherRegion(gateway) ? returnMs : ms;
+    const isNew = !this.#choice.hasChosenRegion || gateways.isInOtherRegion(gateway);
     const waitMs = isNew ? Math.min(newRegionMs * 2 ** this.#looks, untilHomeMs, rechooseMs) : ms;
     this.#rechooseAtMs = ports.monoMs() + waitMs * (1 + ports.random());
   }
@@ -410,7 +410,7 @@ export class GatewayLink {
       const hasState = this.#isChanged || isPending;
       sentMs = this.#beginRequest();
       const responses = this.#unsent.take();
-      const isAtHome = this.#choice.hasChosenRegion && !gateways.isAbroad(gateway);
+      const isAtHome = this.#choice.hasChosenRegion && !gateways.isInOtherRegion(gateway);
       const beat = {
         id,
         regions: isAtHome ? gateways.regions.length : 0,
@@ -461,7 +461,7 @@ export class GatewayLink {
       const { home } = gateways;
       gateways.learn(gateway, answer.peers);
       // The host's former home has no gateways any more. Only an attachment tells the gateway of the new one.
-      if (home !== undefined && home !== gateways.home && !gateways.isAbroad(gateway))
+      if (home !== undefined && home !== gateways.home && !gateways.isInOtherRegion(gateway))
         this.#moveTo(gateway, false);
       this.#looks = 0;
       this.#rechooseAfter(gateway, rechooseMs);

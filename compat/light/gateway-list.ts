@@ -76,7 +76,7 @@ export class GatewayList {
   }
 
   /** Whether a gateway is known to be outside the host's home. */
-  isAbroad(url: string): boolean {
+  isInOtherRegion(url: string): boolean {
     const { home } = this;
     return home !== undefined && (this.regionOf(url) ?? home) !== home;
   }

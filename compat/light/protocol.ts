@@ -149,7 +149,7 @@ export type Answer =
   | {
       readonly kind: 'attached';
       readonly id: string;
-      /** The entries of the request's state that are blocked. */
+      /** The entries of the request whose changes were not published. */
       readonly blocked: readonly Blocked[];
       /** The state in the request is not published yet, or not all of it: the next heartbeat repeats it. */
       readonly isPending: boolean;

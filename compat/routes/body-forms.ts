@@ -5,7 +5,7 @@
 // datacenter sees the request. Grapevine's own routes are checked after their guards. Not listed are:
 //
 // - the routes of ACLs, which first check other things, as in Consul (compat/acl/body-forms.ts);
-// - the commands of a migration, whose schemas refuse unknown fields (migration/operators/orders.ts);
+// - the commands of a migration, whose schemas refuse unknown fields (migration/operators/request-bodies.ts);
 // - `/v1/session/create`, where Consul ignores unknown fields.
 
 import { listOf, struct, unknownFieldProblem, type BodyForm, type Shape } from '../wire/body-shape.ts';

@@ -106,7 +106,7 @@ export function openMigration(parts: MigrationOptions): Migration {
     },
     port: {
       ask: async (...question) => (await load()).port.ask(...question),
-      order: async (...order) => (await load()).port.order(...order),
+      execute: async (...command) => (await load()).port.execute(...command),
     },
     catalogElsewhere: (datacenter) => running?.catalogElsewhere(datacenter),
     datacentersElsewhere: () => running?.datacentersElsewhere(),

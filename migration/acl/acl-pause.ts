@@ -22,7 +22,7 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 //
 // Invariant: no timer lets a gateway forward again, since the import may have succeeded. After 30 s it asks the owner to end the pause.
 
-export const aclPauseOrder = z.strictObject({
+export const aclPauseRequest = z.strictObject({
   /** The pause to end. If omitted: one begins. */
   end: z.string().max(128).optional(),
   /** Only checks that every gateway could take part. */
@@ -36,14 +36,14 @@ export const aclPauseOrder = z.strictObject({
 /** See ./global-acl-writes.ts. */
 interface Secondaries {
   /** Global writes with `?dc=` to which Consul has not responded. */
-  readonly forwardingAbroad: number;
+  readonly forwardingToOtherDatacenters: number;
   confirm(without: readonly string[], waitMs: number): Promise<readonly string[]>;
 }
 
 /** How long the gateways get to receive the pause, and to finish the writes that are under way. */
 const confirmMs = 10_000;
 /** The same for the secondaries. A silent one that is skipped takes this much of the pause, and the margins of two calls. */
-const confirmAbroadMs = 3000;
+const confirmSecondariesMs = 3000;
 const retryMs = 1000;
 
 export class AclPause {
@@ -68,7 +68,8 @@ export class AclPause {
     this.#task = new Task(gateway.clock, { round: () => this.#endOverdue(), retryMs });
     serve(gateway, calls.aclsPaused, async ({ id, waitMs }) => {
       const isPaused = (): boolean =>
-        id === '' || (this.#pause?.id === id && this.#forwarding + secondaries.forwardingAbroad === 0);
+        id === '' ||
+        (this.#pause?.id === id && this.#forwarding + secondaries.forwardingToOtherDatacenters === 0);
       if (!(await until(gateway.clock, isPaused, waitMs)))
         throw new Error(
           this.#pause?.id === id
@@ -110,29 +111,29 @@ export class AclPause {
   }
 
   /** Responds with the id of a new pause once all gateways pause writes, or with null if they forward none anyway. */
-  async order({
+  async execute({
     end,
     dryRun,
     without,
     skipsSecondaries,
-  }: z.infer<typeof aclPauseOrder>): Promise<MigrationAnswer> {
+  }: z.infer<typeof aclPauseRequest>): Promise<MigrationAnswer> {
     const gateway = this.#gateway;
     const none = { status: 200, body: { id: null } };
     if (end !== undefined) return (await this.#propose(end, false)) ?? none;
     if (phaseRules(gateway.view).length === 0 || migrationSource(gateway.view) === undefined) return none;
-    const confirmAbroad = async (): Promise<MigrationAnswer | undefined> => {
-      const unconfirmed = await this.#secondaries.confirm(without, confirmAbroadMs);
+    const confirmSecondaries = async (): Promise<MigrationAnswer | undefined> => {
+      const unconfirmed = await this.#secondaries.confirm(without, confirmSecondariesMs);
       return unconfirmed.length === 0 || skipsSecondaries
         ? undefined
         : { status: 409, body: { unconfirmed } };
     };
     // The gateways are asked first, so that a dry run finds one that is down, and no pause begins in vain.
     const unable =
-      (await this.#confirm('', without)) ?? (skipsSecondaries ? undefined : await confirmAbroad());
+      (await this.#confirm('', without)) ?? (skipsSecondaries ? undefined : await confirmSecondaries());
     if (unable !== undefined || dryRun) return unable ?? none;
     const id = `${gateway.nodeId}:${gateway.clock.fleetMs()}:${gateway.random()}`;
     const problem =
-      (await this.#propose(id, true)) ?? (await this.#confirm(id, without)) ?? (await confirmAbroad());
+      (await this.#propose(id, true)) ?? (await this.#confirm(id, without)) ?? (await confirmSecondaries());
     if (problem === undefined) return { status: 200, body: { id } };
     await this.#propose(id, false);
     return problem;

@@ -6,7 +6,7 @@ import { failure, type ApiRequest, type Reply } from '../../compat/wire/http.ts'
 import { inTime, until } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { aclPauseMsMax } from '../../src/state/migration/phases.ts';
-import { askAbroad, askAll, failuresOf, serve } from '../calls/calls.ts';
+import { askOtherDatacenter, askAll, failuresOf, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { decodeObject } from '../consul/read/decode.ts';
 import { readAclPrimary, readDatacenters } from '../consul/read/inventory.ts';
@@ -31,7 +31,7 @@ const [askMsMax, askEveryMs] = [2000, 500];
 
 export class GlobalAclWrites {
   /** The forwarded writes with `?dc=`. The write pause of this datacenter counts only the others itself. */
-  forwardingAbroad = 0;
+  forwardingToOtherDatacenters = 0;
   readonly #context: PartContext;
   readonly #others: OtherDatacenters;
   #primary: string | undefined;
@@ -71,9 +71,9 @@ export class GlobalAclWrites {
     const { gateway } = this.#context;
     const request = { primary: this.#others.own(), without, waitMs };
     const problems = (await this.#secondaries()).map(async (name) => {
-      const whys = await askAbroad(gateway, name, calls.pauseGlobalAcls, request).catch((error: unknown) => [
-        errorText(error),
-      ]);
+      const whys = await askOtherDatacenter(gateway, name, calls.pauseGlobalAcls, request).catch(
+        (error: unknown) => [errorText(error)],
+      );
       return whys.length === 0 ? [] : [`${name} (${whys.join('; ')})`];
     });
     return (await Promise.all(problems)).flat();
@@ -96,7 +96,7 @@ export class GlobalAclWrites {
     }
     const count = (by: number): void => {
       this.#forwarding += by;
-      if (!isOwn) this.forwardingAbroad += by;
+      if (!isOwn) this.forwardingToOtherDatacenters += by;
     };
     count(1);
     return send().finally(() => count(-1));

@@ -1,7 +1,7 @@
 import { isUnrestricted, type Caller } from '../../compat/acl/access-control.ts';
 import type {
   MigrationAnswer,
-  MigrationOrder,
+  MigrationCommand,
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
 import { deniedText, readsCatalog, readsEverything } from '../../compat/acl/rights.ts';
@@ -23,7 +23,7 @@ import type { Report } from '../report/model.ts';
 /** What an operator is shown of a response that the migration made with the migration token. */
 export function shownTo(
   caller: Caller,
-  what: MigrationQuestion | MigrationOrder,
+  what: MigrationQuestion | MigrationCommand,
   answer: MigrationAnswer,
 ): MigrationAnswer {
   if (isUnrestricted(caller) || answer.status >= 400) return answer;
@@ -37,61 +37,65 @@ export function lacksForKeys(caller: Caller, keys: readonly string[]): string | 
   return lacking === undefined ? undefined : deniedText(caller, 'key', 'write', lacking);
 }
 
-const forms: Partial<Record<MigrationQuestion | MigrationOrder, (body: never, caller: Caller) => unknown>> = {
-  status: (body: Partial<StatusBody>, caller) => ({
-    ...body,
-    ...(body.settings &&
-      !readsAgents(caller) && {
-        settings: {
-          ...body.settings,
-          missing: body.settings.missing.map((each) => ({ ...each, value: hidden })),
-          advised: body.settings.advised?.map((each) => ({ ...each, value: hidden })),
+const forms: Partial<Record<MigrationQuestion | MigrationCommand, (body: never, caller: Caller) => unknown>> =
+  {
+    status: (body: Partial<StatusBody>, caller) => ({
+      ...body,
+      ...(body.settings &&
+        !readsAgents(caller) && {
+          settings: {
+            ...body.settings,
+            missing: body.settings.missing.map((each) => ({ ...each, value: hidden })),
+            advised: body.settings.advised?.map((each) => ({ ...each, value: hidden })),
+          },
+        }),
+      gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
+      ...(body.hosts && {
+        hosts: {
+          ...body.hosts,
+          left: nodesShown(body.hosts.left, caller),
+          prefixed: nodesShown(body.hosts.prefixed, caller),
         },
       }),
-    gateways: body.gateways?.map((gateway) => statusShown(gateway, caller)),
-    ...(body.hosts && {
-      hosts: {
-        ...body.hosts,
-        left: nodesShown(body.hosts.left, caller),
-        prefixed: nodesShown(body.hosts.prefixed, caller),
+    }),
+    gates: (body: Overview, caller) => ({
+      ...body,
+      rules: body.rules.map((rule) => ({
+        ...rule,
+        sweep: rule.sweep && failureShown(rule.sweep, caller),
+        ways: rule.ways.map((way) => ({ ...way, gates: gatesShown(way.gates, caller) })),
+      })),
+    }),
+    step: (body: StepReport, caller) => ({
+      ...body,
+      gates: gatesShown(body.gates, caller),
+      ...(body.result === 'called-off' && {
+        message: textShown(body.message, body.cause, caller, 'the step was aborted'),
+      }),
+    }),
+    report: (body: Report, caller) => ({
+      ...body,
+      coverage: {
+        ...body.coverage,
+        sweeps: body.coverage.sweeps?.map((sweep) => failureShown(sweep, caller)),
+      },
+      marks: body.marks?.map((mark) =>
+        publicMarks.has(mark.what) || readsEverything(caller) ? mark : { ...mark, detail: hidden },
+      ),
+    }),
+    plan: (body: Plan | PlanProgress | null, caller) =>
+      body === null || !('prefixes' in body) ? body : planShown(body, caller),
+    quarantine: (body: readonly { readonly key: string }[], caller) =>
+      body.filter(({ key }) => sees(caller, key)),
+    verify: (body: Verification, caller) => ({
+      ...body,
+      keys: body.keys.filter((key) => sees(caller, key)),
+      catalog: body.catalog && {
+        ...failureShown(body.catalog, caller),
+        entries: body.catalog.entries.filter(() => readsCatalog(caller)),
       },
     }),
-  }),
-  gates: (body: Overview, caller) => ({
-    ...body,
-    rules: body.rules.map((rule) => ({
-      ...rule,
-      sweep: rule.sweep && failureShown(rule.sweep, caller),
-      ways: rule.ways.map((way) => ({ ...way, gates: gatesShown(way.gates, caller) })),
-    })),
-  }),
-  step: (body: StepReport, caller) => ({
-    ...body,
-    gates: gatesShown(body.gates, caller),
-    ...(body.result === 'called-off' && {
-      message: textShown(body.message, body.cause, caller, 'the step was aborted'),
-    }),
-  }),
-  report: (body: Report, caller) => ({
-    ...body,
-    coverage: { ...body.coverage, sweeps: body.coverage.sweeps?.map((sweep) => failureShown(sweep, caller)) },
-    marks: body.marks?.map((mark) =>
-      publicMarks.has(mark.what) || readsEverything(caller) ? mark : { ...mark, detail: hidden },
-    ),
-  }),
-  plan: (body: Plan | PlanProgress | null, caller) =>
-    body === null || !('prefixes' in body) ? body : planShown(body, caller),
-  quarantine: (body: readonly { readonly key: string }[], caller) =>
-    body.filter(({ key }) => sees(caller, key)),
-  verify: (body: Verification, caller) => ({
-    ...body,
-    keys: body.keys.filter((key) => sees(caller, key)),
-    catalog: body.catalog && {
-      ...failureShown(body.catalog, caller),
-      entries: body.catalog.entries.filter(() => readsCatalog(caller)),
-    },
-  }),
-};
+  };
 
 /** The marks of a report, and the fields of a status's parts, whose texts name no key, node or service. */
 const publicMarks = new Set('step pause resume rehearsal other-cluster gateway-up gateway-down'.split(' '));

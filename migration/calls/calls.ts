@@ -63,7 +63,7 @@ export async function ask<Request extends z.ZodType, Reply extends z.ZodType>(
 }
 
 /** As `ask`, at any gateway of another datacenter. Only topics that begin with `wan-` are served there. */
-export async function askAbroad<Request extends z.ZodType, Reply extends z.ZodType>(
+export async function askOtherDatacenter<Request extends z.ZodType, Reply extends z.ZodType>(
   gateway: CallingGateway & Pick<GatewayPort, 'wan'>,
   datacenter: string,
   call: Call<Request, Reply>,

@@ -5,7 +5,7 @@ import { getAcl } from '../../src/state/acl/values.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { authorityOf, clientRules } from '../../src/state/migration/phases.ts';
 import { migrationSource, sourceKey } from '../../src/state/migration/rules.ts';
-import { askAbroad, serve } from '../calls/calls.ts';
+import { askOtherDatacenter, serve } from '../calls/calls.ts';
 import { SharedValue } from '../calls/shared-value.ts';
 import { calls } from '../calls/table.ts';
 import {
@@ -98,9 +98,12 @@ export class OtherDatacenters {
 
   /** Exchanges the progress with a datacenter now. If that fails, what was heard last stands. */
   async refresh(name: string): Promise<void> {
-    const theirs = await askAbroad(this.#context.gateway, name, calls.datacenterProgress, this.own()).catch(
-      () => undefined,
-    );
+    const theirs = await askOtherDatacenter(
+      this.#context.gateway,
+      name,
+      calls.datacenterProgress,
+      this.own(),
+    ).catch(() => undefined);
     if (theirs !== undefined) await this.#hear(theirs);
   }
 

@@ -22,9 +22,9 @@ export function openTrialSteps(
     const phase = nextPhase(rule);
     if (phase === undefined) return;
     const { of, prefix, step: expectStep } = rule;
-    const order = { of, prefix, phase, expectStep, reason: 'a trial', overridden: [], fences: [] };
+    const execute = { of, prefix, phase, expectStep, reason: 'a trial', overridden: [], fences: [] };
     // A refused step is tried again in the next round.
-    await gateway.propose({ kind: 'migration-step', ...order });
+    await gateway.propose({ kind: 'migration-step', ...execute });
   };
   const { start, stop } = new Task(gateway.clock, {
     round: () => Promise.all(phases.rules.map(step)).then(() => lookEveryMs),
@@ -39,6 +39,7 @@ export function withoutSteps(port: MigrationPort): MigrationPort {
     'this gateway is a trial (`grapevine try`), which only compares reads. To migrate, start `grapevine agent` with -migration-source';
   return {
     ask: (...question) => port.ask(...question),
-    order: async (what, ...rest) => (what === 'verify' ? port.order(what, ...rest) : { status: 409, body }),
+    execute: async (what, ...rest) =>
+      what === 'verify' ? port.execute(what, ...rest) : { status: 409, body },
   };
 }

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import type { AskAbroad } from '../../compat/routes/grapevine/migration-port.ts';
+import type { AskOtherDatacenter } from '../../compat/routes/grapevine/migration-port.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { phases } from '../../src/state/migration/phases.ts';
@@ -48,7 +48,7 @@ const statusForm = z.object({
 export async function withDatacenters(
   { gateway, datacenters }: Pick<PartContext, 'gateway' | 'datacenters'>,
   own: Promise<StatusBody>,
-  ask: AskAbroad,
+  ask: AskOtherDatacenter,
 ): Promise<StatusBody> {
   const joined = gateway.wan?.datacenters() ?? [];
   const rowOf = async (name: string): Promise<DatacenterRow> => {

@@ -14,13 +14,13 @@ import type { z } from 'zod';
 import { unrestricted, type Caller } from '../../compat/acl/access-control.ts';
 import type {
   MigrationAnswer,
-  MigrationOrder,
+  MigrationCommand,
   MigrationPort,
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import { authorityOf, rehearsalPrefix } from '../../src/state/migration/phases.ts';
-import { aclPauseOrder } from '../acl/acl-pause.ts';
+import { aclPauseRequest } from '../acl/acl-pause.ts';
 import { compareSettings } from '../fleet/fleet-settings.ts';
 import { groupHeads } from '../ports/leadership.ts';
 import { hasConsul, type PartContext, type ConsulContext } from '../ports/parts.ts';
@@ -31,7 +31,7 @@ import type { CopyingPause } from '../fleet/copying-pause.ts';
 import type { PanickedRules } from '../fleet/panicked-rules.ts';
 import type { ReplicaPhases } from '../fleet/replica-phases.ts';
 import { ownGateFacts } from '../gates/gate-facts.ts';
-import { stepOrder } from '../steps/step-order.ts';
+import { stepRequest } from '../steps/step-request.ts';
 import type { FleetReport } from './report/fleet-report.ts';
 import { withDatacenters } from './datacenter-rows.ts';
 import { isOver } from '../ports/is-over.ts';
@@ -39,19 +39,19 @@ import { hostOrder, readHostFacts, type HostFacts } from './host-facts.ts';
 import { openFleetStatus, type FleetStatusParts } from './fleet-status.ts';
 import { GateOverview } from '../gates/gate-overview.ts';
 import {
-  acceptSourceOrder,
-  breakerOrder,
-  keepHereOrder,
-  panicOrder,
-  pauseOrder,
-  probeOrder,
-  rehearseOrder,
-  repairOrder,
-  restartOrder,
-  resumeOrder,
+  acceptSourceRequest,
+  breakerRequest,
+  keepHereRequest,
+  panicRequest,
+  pauseRequest,
+  probeRequest,
+  rehearseRequest,
+  repairRequest,
+  restartRequest,
+  resumeRequest,
   schemaProblem,
-  verifyOrder,
-} from './orders.ts';
+  verifyRequest,
+} from './request-bodies.ts';
 import { panic, panicHere } from './panic.ts';
 import { planMigration, type Plan, type PlanProgress, withMissingSettings } from './plan.ts';
 import { showRules } from './report/rule-metrics.ts';
@@ -116,7 +116,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   /** Runs a request at the named gateway. `here` runs it at this gateway. */
   const doAt = async (
     nodeName: string | undefined,
-    what: MigrationOrder | MigrationQuestion,
+    what: MigrationCommand | MigrationQuestion,
     { body, handedOn }: Asked,
     here: () => Promise<MigrationAnswer>,
   ): Promise<Outcome> => {
@@ -145,7 +145,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
    */
   const atOwner = async (
     prefix: string,
-    what: MigrationOrder | MigrationQuestion,
+    what: MigrationCommand | MigrationQuestion,
     asked: Asked,
     here: () => Promise<MigrationAnswer>,
     dueMs = gateway.clock.monoMs() + gateway.groupWaits().ownerWaitMs,
@@ -167,19 +167,19 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       : done();
   };
 
-  const orders: Readonly<Record<MigrationOrder, (asked: Asked) => Promise<MigrationAnswer>>> = {
-    step: checked(stepOrder, (order, asked) =>
-      atOwner(order.prefix, 'step', asked, async () => {
-        const result = await coordinator.step(order);
+  const commands: Readonly<Record<MigrationCommand, (asked: Asked) => Promise<MigrationAnswer>>> = {
+    step: checked(stepRequest, (request, asked) =>
+      atOwner(request.prefix, 'step', asked, async () => {
+        const result = await coordinator.step(request);
         return 'refused' in result
           ? { status: result.status, body: result.refused, isPassing: result.isPassing === true }
           : done(result);
       }),
     ),
-    panic: checked(panicOrder, (order) => panic(gateway, phases, parts.panicked, order)),
-    pause: checked(pauseOrder, ({ reason }) => setPause(reason)),
-    resume: checked(resumeOrder, () => setPause(null)),
-    'accept-source': checked(acceptSourceOrder, ({ reason }, asked) =>
+    panic: checked(panicRequest, (request) => panic(gateway, phases, parts.panicked, request)),
+    pause: checked(pauseRequest, ({ reason }) => setPause(reason)),
+    resume: checked(resumeRequest, () => setPause(null)),
+    'accept-source': checked(acceptSourceRequest, ({ reason }, asked) =>
       doAt(copier.nodeName, 'accept-source', asked, async () => {
         if (!parts.acceptSource())
           return { status: 404, body: "no other cluster responds at Consul's address" };
@@ -187,24 +187,24 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         return done();
       }),
     ),
-    breaker: checked(breakerOrder, ({ prefix, allow }, asked) =>
+    breaker: checked(breakerRequest, ({ prefix, allow }, asked) =>
       doAt(copier.nodeName, 'breaker', asked, async () =>
         replication?.answerBreaker(prefix, allow) === false
           ? { status: 404, body: 'no deletes wait for an answer under this prefix' }
           : done(),
       ),
     ),
-    verify: checked(verifyOrder, async (order, asked) => {
-      if (order.kind === 'catalog' && order.prefix !== '')
+    verify: checked(verifyRequest, async (request, asked) => {
+      if (request.kind === 'catalog' && request.prefix !== '')
         return { status: 400, body: 'the catalog has one rule, and its prefix is empty' };
       return doAt(
         copier.nodeName,
         'verify',
         asked,
-        withConsul(() => verify(context, parts.sweep, order)),
+        withConsul(() => verify(context, parts.sweep, request)),
       );
     }),
-    repair: checked(repairOrder, async ({ keys }) => {
+    repair: checked(repairRequest, async ({ keys }) => {
       const copied = keys.filter((key) => {
         const rule = phases.ofKey(key);
         return rule !== undefined && rule.phase !== 'passthrough' && authorityOf(rule.phase) === 'source';
@@ -212,7 +212,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       requests.intents.addRepairs(copied.map(keyTarget), 'asked');
       return done({ queued: copied.length, passedOver: keys.length - copied.length });
     }),
-    rehearse: checked(rehearseOrder, (_, asked) =>
+    rehearse: checked(rehearseRequest, (_, asked) =>
       atOwner(
         rehearsalPrefix,
         'rehearse',
@@ -220,21 +220,21 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         withConsul((own) => rehearse(own, parts)),
       ),
     ),
-    host: checked(hostOrder, async (order, asked) =>
+    host: checked(hostOrder, async (request, asked) =>
       // Servers that were added after the migration have no `migration.source`.
       readerName() === undefined && isOver(context.phases)
-        ? done({ node: order.node, phase: 'final', consul: null } satisfies HostFacts)
+        ? done({ node: request.node, phase: 'final', consul: null } satisfies HostFacts)
         : doAt(
             readerName(),
             'host',
             asked,
-            withConsul((own) => readHostFacts(own, order)),
+            withConsul((own) => readHostFacts(own, request)),
           ),
     ),
-    'acl-pause': checked(aclPauseOrder, (order) => requests.acls.pause.order(order)),
-    'report-restart': checked(restartOrder, (order) => report.restart(order)),
-    'report-probe': checked(probeOrder, (order) => report.probe(order)),
-    'quarantine-drop': checked(keepHereOrder, ({ keys, fromConsul }, asked) =>
+    'acl-pause': checked(aclPauseRequest, (request) => requests.acls.pause.execute(request)),
+    'report-restart': checked(restartRequest, (request) => report.restart(request)),
+    'report-probe': checked(probeRequest, (request) => report.probe(request)),
+    'quarantine-drop': checked(keepHereRequest, ({ keys, fromConsul }, asked) =>
       atOwner(keys[0] ?? '', 'quarantine-drop', asked, async () => {
         await reverse.keep(keys, fromConsul === true ? 'consul' : 'here');
         return done({ keys: keys.length });
@@ -312,7 +312,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   };
 
   const handleForwarded = (what: string, body: unknown): Promise<Outcome> => {
-    if (Object.hasOwn(orders, what)) return orders[what as MigrationOrder]({ body, handedOn: true });
+    if (Object.hasOwn(commands, what)) return commands[what as MigrationCommand]({ body, handedOn: true });
     if (Object.hasOwn(questions, what)) {
       return questions[what as MigrationQuestion]((body ?? {}) as Query, true, unrestricted);
     }
@@ -329,18 +329,18 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   serve(gateway, calls.gateFacts, ({ of, prefix }) => ownGateFacts(context, parts, of, prefix));
 
   return {
-    ask: async (what, query, caller, abroad) => {
+    ask: async (what, query, caller, askOtherDatacenter) => {
       const answer =
-        what === 'status' && abroad !== undefined
-          ? done(await withDatacenters(context, fleetStatus(), abroad))
+        what === 'status' && askOtherDatacenter !== undefined
+          ? done(await withDatacenters(context, fleetStatus(), askOtherDatacenter))
           : await questions[what](query, false, caller);
       return shownTo(caller, what, answer);
     },
-    order: async (what, body, caller) => {
-      const named = what === 'quarantine-drop' ? keepHereOrder.safeParse(body).data : undefined;
+    execute: async (what, body, caller) => {
+      const named = what === 'quarantine-drop' ? keepHereRequest.safeParse(body).data : undefined;
       const refusal = lacksForKeys(caller, named?.keys ?? []);
       if (refusal !== undefined) return { status: 403, body: refusal };
-      const answer = await orders[what]({ body, handedOn: false }).finally(
+      const answer = await commands[what]({ body, handedOn: false }).finally(
         () => what === 'host' || overview.forget(),
       );
       return shownTo(caller, what, answer);
@@ -351,10 +351,10 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
 /** A request whose body has to fit a schema. */
 function checked<S extends z.ZodType>(
   schema: S,
-  run: (order: z.infer<S>, asked: Asked) => Promise<MigrationAnswer>,
+  run: (request: z.infer<S>, asked: Asked) => Promise<MigrationAnswer>,
 ): (asked: Asked) => Promise<MigrationAnswer> {
   return async (asked) => {
-    const order = schema.safeParse(asked.body);
-    return order.success ? run(order.data, asked) : { status: 400, body: schemaProblem(order.error) };
+    const request = schema.safeParse(asked.body);
+    return request.success ? run(request.data, asked) : { status: 400, body: schemaProblem(request.error) };
   };
 }

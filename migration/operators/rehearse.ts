@@ -10,7 +10,7 @@ import { encodeKeyPath } from '../../compat/wire/key-path.ts';
 import type { LastRehearsal } from '../fleet/last-rehearsal.ts';
 import { ruleAt } from '../fleet/replica-phases.ts';
 import type { StepCoordinator, StepResult } from '../steps/step-coordinator.ts';
-import type { StepOrder } from '../steps/step-order.ts';
+import type { StepRequest } from '../steps/step-request.ts';
 import { indexesGrow } from '../gates/gates.ts';
 import { askAll, otherLiveGateways } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
@@ -116,7 +116,7 @@ async function makeStep(
   coordinator: StepCoordinator,
   phase: Phase,
 ): Promise<StepResult> {
-  const order: StepOrder = {
+  const request: StepRequest = {
     prefix: rehearsalPrefix,
     phase,
     kind: 'kv',
@@ -130,7 +130,7 @@ async function makeStep(
   };
   for (let attempt = 1; ; attempt += 1) {
     const result = await coordinator.step(
-      order,
+      request,
       ({ name }) => !name.startsWith('gateways-') && !name.startsWith('source-'),
     );
     // A gate may be red for a moment: replication of a new prefix has to begin first.

@@ -63,7 +63,7 @@ export interface WanPort {
   datacenters(): readonly string[];
   /** Reads paths of the HTTP API at a gateway there. Undefined: none is reachable. */
   ask(datacenter: string, token: string): ((path: string) => Promise<Reply>) | undefined;
-  /** The transport for calls/calls.ts. Use `askAbroad`. */
+  /** The transport for calls/calls.ts. Use `askOtherDatacenter`. */
   call(datacenter: string, topic: string, body: unknown, waitMs: number): Promise<unknown>;
 }
 

@@ -5,7 +5,7 @@ import type { Throttles } from './throttles.ts';
 export interface ClientFirstThrottleOptions {
   readonly clock: Pick<Clock, 'sleep'>;
   readonly throttles: Throttles;
-  /** At any gateway. */
+  /** Whether clients' requests to Consul are slow at any gateway. */
   readonly areClientsSlow: () => boolean;
   /** The greatest lag of the rules whose reads the gateways serve; 0 if there are none. */
   readonly servedLagMs: () => number;
@@ -13,6 +13,7 @@ export interface ClientFirstThrottleOptions {
 }
 
 const gapMs = 500;
+/** How long the status shows the throttling after each delayed request. */
 const shownMs = 2000;
 /** The rest of the limit on lag is left for catching up. */
 const lagShare = 1 / 3;

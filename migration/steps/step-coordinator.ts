@@ -28,9 +28,9 @@ import { gatesOf, heldLocks, indexesGrow, writesPastGateways, type Gate } from '
 import { actionsOf, orderProblem, settingsAdvice } from './phase-order.ts';
 import { blockedText, isSkipped, skipProblem } from '../gates/skipped-gates.ts';
 import { primaryImportRefusal } from './primary-import.ts';
-import { writePauseMsOf, type StepOrder } from './step-order.ts';
+import { writePauseMsOf, type StepRequest } from './step-request.ts';
 import { claimCutover, restoreTermKey } from './term-key-restore.ts';
-import { actMs, untilApplied, type LateGateway } from './until-applied.ts';
+import { applyMsMax, untilApplied, type LateGateway } from './until-applied.ts';
 import { ask } from '../calls/calls.ts';
 import { calls, closingMsMax } from '../calls/table.ts';
 import type { LogPosition } from '../calls/schemas.ts';
@@ -99,14 +99,14 @@ const stageTexts: Readonly<Record<MoveStage, string>> = {
   'called-off': 'resuming writes',
 };
 
-/** How long a step waits for the keeper, milliseconds. Consul may be down. */
+/** How long a step waits for the keeper, the session that holds the gateways' locks at Consul. Consul may be down. */
 const keeperMs = 2000;
 /** How much faster one machine's clock may run than another's. The value is an estimate, far above real drift. */
 const clockDrift = 0.1;
 
 export interface StepCoordinatorParts extends GateFactParts {
   readonly zones: () => Zones;
-  /** Resolves once the sessions of Consul are here. */
+  /** Resolves once this gateway has Consul's sessions. */
   readonly sessionsReady: (waitMs: number) => Promise<void>;
   /** See `SessionPairs.pairHolders`. */
   readonly pairHolders: (prefix: string) => Promise<boolean>;
@@ -134,40 +134,41 @@ export class StepCoordinator {
     return { busy: this.#busy ?? null, stage: this.#stage ?? null, lastMove: this.#lastMove ?? null };
   }
 
-  /** `isPassedOver`: gates that do not block the step, which needs no reason for them. */
-  async step(order: StepOrder, isPassedOver: (gate: Gate) => boolean = () => false): Promise<StepResult> {
-    const { kind: of, prefix } = order;
+  /** `isExempt`: gates that do not block the step, which needs no reason for them. */
+  async step(request: StepRequest, isExempt: (gate: Gate) => boolean = () => false): Promise<StepResult> {
+    const { kind: of, prefix } = request;
     const what = ruleText(of, prefix);
     if (this.#busy !== undefined)
       return { refused: `a step is being made: ${this.#busy}`, status: 409, isPassing: true };
     const before = this.#before(of, prefix);
     const step = before.rule?.step ?? 0;
-    if (order.expectStep !== undefined && !isUnchanged(before.rule, order.expectStep)) {
+    if (request.expectStep !== undefined && !isUnchanged(before.rule, request.expectStep)) {
       return {
-        refused: `${what} is at step ${step} now, not at ${order.expectStep}: check the status`,
+        refused: `${what} is at step ${step} now, not at ${request.expectStep}: check the status`,
         status: 409,
       };
     }
-    if (order.without.length > 0 && order.reason.trim() === '') {
+    if (request.without.length > 0 && request.reason.trim() === '') {
       return {
         refused: 'leaving a gateway out needs a reason: it may serve stale data until it is back',
         status: 400,
       };
     }
-    const mistyped = skipProblem(order.skip);
+    const mistyped = skipProblem(request.skip);
     if (mistyped !== undefined) return { refused: mistyped, status: 400 };
-    if (order.skip.length > 0 && order.reason.trim() === '') {
+    if (request.skip.length > 0 && request.reason.trim() === '') {
       return {
         refused: 'skipping a gate needs a reason: it is kept, and printed in every later report',
         status: 400,
       };
     }
-    const wrong = orderProblem(what, before, order.phase);
-    if (wrong !== undefined) return { refused: wrong, status: 409, isPassing: before.phase === order.phase };
+    const wrong = orderProblem(what, before, request.phase);
+    if (wrong !== undefined)
+      return { refused: wrong, status: 409, isPassing: before.phase === request.phase };
     // The step checks this too, but a rollback would have given Consul the locks by then.
     const imported = importedProblem(
       this.#context.gateway.view,
-      { of, prefix, phase: order.phase },
+      { of, prefix, phase: request.phase },
       before.phase,
     );
     if (imported !== undefined)
@@ -176,10 +177,10 @@ export class StepCoordinator {
         status: 409,
         isPassing: getAcl(this.#context.gateway.view, 'bootstrap', '') === undefined,
       };
-    this.#busy = `${what} to ${order.phase}`;
+    this.#busy = `${what} to ${request.phase}`;
     try {
       return (
-        (await this.#rollbackRefusal(order, before.phase)) ?? (await this.#make(order, before, isPassedOver))
+        (await this.#rollbackRefusal(request, before.phase)) ?? (await this.#make(request, before, isExempt))
       );
     } finally {
       this.#busy = undefined;
@@ -188,7 +189,7 @@ export class StepCoordinator {
   }
 
   async #rollbackRefusal(
-    { kind: of, prefix, phase }: StepOrder,
+    { kind: of, prefix, phase }: StepRequest,
     from: Phase,
   ): ReturnType<typeof primaryImportRefusal> {
     const isRollback = authorityOf(from) === 'here' && authorityOf(phase) === 'source';
@@ -207,54 +208,54 @@ export class StepCoordinator {
   }
 
   async #make(
-    order: StepOrder,
+    request: StepRequest,
     before: RuleBefore,
-    isPassedOver: (gate: Gate) => boolean,
+    isExempt: (gate: Gate) => boolean,
   ): Promise<StepReport> {
-    const { kind: of, prefix, phase: to, without } = order;
+    const { kind: of, prefix, phase: to, without } = request;
     const facts = await gatherGateFacts(
       this.#context,
       this.#parts,
-      { of, prefix, to, without, evidenceMs: order.evidence, isDryRun: order.dryRun },
+      { of, prefix, to, without, evidenceMs: request.evidence, isDryRun: request.dryRun },
       before,
     );
     const gates = gatesOf(facts);
-    const open = gates.filter((gate) => gate.state !== 'green' && !isPassedOver(gate));
-    const blocking = open.filter((gate) => !isSkipped(gate, order.skip));
+    const open = gates.filter((gate) => gate.state !== 'green' && !isExempt(gate));
+    const blocking = open.filter((gate) => !isSkipped(gate, request.skip));
     const isBlocked = blocking.length > 0;
-    const blocked = blockedText(blocking, order.skip);
+    const blocked = blockedText(blocking, request.skip);
     const report = {
       kind: of,
       prefix,
       from: before.phase,
       to,
-      dryRun: order.dryRun,
+      dryRun: request.dryRun,
       gates,
       actions: [...actionsOf(of, before.phase, to), ...settingsAdvice(this.#context, of, before.phase, to)],
-      overridden: open.filter((gate) => isSkipped(gate, order.skip)).map(({ name }) => name),
+      overridden: open.filter((gate) => isSkipped(gate, request.skip)).map(({ name }) => name),
       rule: before.rule ?? null,
       waitingFor: [],
       heldMs: null,
     } as const;
-    if (order.dryRun) {
+    if (request.dryRun) {
       return { ...report, result: 'would', message: isBlocked ? blocked : 'the step could be made' };
     }
     if (isBlocked) return { ...report, result: 'blocked', message: `${blocked}. Nothing was changed` };
-    const isUnchecked = order.skip.includes(heldLocks) || isRehearsalRule({ of, prefix });
+    const isUnchecked = request.skip.includes(heldLocks) || isRehearsalRule({ of, prefix });
     const judged = isUnchecked ? undefined : facts.holders?.sessions;
     const untilKept = async (): Promise<void> => {
       if (of === 'kv') await this.#parts.reverse.untilKept({ prefix }, keeperMs);
     };
     // Nothing is written at Consul after `final`.
     if (to === 'final') await untilKept();
-    const change = await this.#change(order, before, report.overridden, judged);
+    const change = await this.#change(request, before, report.overridden, judged);
     const { log } = this.#context.gateway;
     const logged = {
       of,
       prefix,
       from: before.phase,
       to,
-      reason: order.reason,
+      reason: request.reason,
       writePauseMs: change.pausedMs,
     };
     if ('calledOff' in change) {
@@ -270,7 +271,7 @@ export class StepCoordinator {
     const { rule, pausedMs } = change;
     log.info({ ...logged, without }, 'a migration step was made');
     for (const { name, state } of open)
-      log.info({ of, prefix, to, gate: name, state, reason: order.reason }, 'a gate was skipped');
+      log.info({ of, prefix, to, gate: name, state, reason: request.reason }, 'a gate was skipped');
     if (!isRehearsalRule({ of, prefix }))
       this.#context.evidence.mark('step', `${ruleText(of, prefix)}: ${before.phase} -> ${to}`);
     const waitingFor = await untilApplied(this.#context.gateway, rule, without);
@@ -321,28 +322,28 @@ export class StepCoordinator {
 
   /** Makes the step. A cutover or rollback runs in a write pause. `judged`: the holders of locks that the gate has accepted. */
   async #change(
-    order: StepOrder,
+    request: StepRequest,
     before: RuleBefore,
     overridden: readonly string[],
     judged: ReadonlySet<string> | undefined,
   ): Promise<Change> {
-    const { phase: to, without } = order;
+    const { phase: to, without } = request;
     const step = before.rule?.step ?? 0;
     if (authorityOf(before.phase) === authorityOf(to)) {
-      const proposed = await this.#propose(order, step, overridden, []);
+      const proposed = await this.#propose(request, step, overridden, []);
       return 'refused' in proposed ? refusedChange(proposed) : { rule: proposed.rule, pausedMs: null };
     }
     let { rule } = before;
     if (rule === undefined) {
       // A write pause refers to the step of a rule. So a prefix without a rule first gets one, in its present phase.
-      const proposed = await this.#propose({ ...order, phase: before.phase }, 0, [], []);
+      const proposed = await this.#propose({ ...request, phase: before.phase }, 0, [], []);
       if ('refused' in proposed) return refusedChange(proposed);
       ({ rule } = proposed);
       const [late] = await untilApplied(this.#context.gateway, rule, without);
       if (late !== undefined)
         return { calledOff: `${late.gateway}: ${late.why}`, cause: unanswered, pausedMs: null };
     }
-    const outcome = await this.#move(order, rule, overridden, judged);
+    const outcome = await this.#move(request, rule, overridden, judged);
     const pausedMs = Math.round(outcome.pausedMs);
     if (outcome.kind === 'in-doubt') {
       this.#lastMove = `in doubt: ${outcome.why}`;
@@ -358,13 +359,13 @@ export class StepCoordinator {
   }
 
   async #move(
-    order: StepOrder,
+    request: StepRequest,
     from: PhaseRule,
     overridden: readonly string[],
     judged: ReadonlySet<string> | undefined,
   ): Promise<MoveOutcome> {
     const { gateway, settings, copier, proxy } = this.#context;
-    const { kind: of, prefix, phase: to } = order;
+    const { kind: of, prefix, phase: to } = request;
     const isKv = of === 'kv';
     const consul = this.#context.consul?.with({ priority: 'step' });
     const zone = (isKv ? this.#parts.zones().ofKey(prefix) : this.#parts.zones().ofExternalNodes())?.value;
@@ -379,11 +380,11 @@ export class StepCoordinator {
         cause: unanswered,
         pausedMs: 0,
       };
-    const participants = this.#participants(order.without);
+    const participants = this.#participants(request.without);
     // Skipping a gate leaves no gateway out. Only `-without` does.
     const missing = gateway
       .gateways()
-      .filter(({ alive, nodeName }) => !alive && !order.without.includes(nodeName))
+      .filter(({ alive, nodeName }) => !alive && !request.without.includes(nodeName))
       .map(({ nodeName }) => nodeName);
     if (missing.length > 0) {
       const why = `${missing.join(', ')} cannot be reached: start it again, or leave it out with -without and a reason`;
@@ -418,7 +419,7 @@ export class StepCoordinator {
         }),
       // Keys are replicated back by the owner of their zone, which is this gateway, and the catalog by the copier.
       drainReverse: async (waitMs, isPaused) => {
-        const heads = isKv ? [] : await this.#heads(order.without);
+        const heads = isKv ? [] : await this.#heads(request.without);
         const name = isKv ? gateway.nodeName : copierName();
         const mayLoseLocks = overridden.includes(heldLocks);
         const body = { of, prefix, waitMs, heads, isHeld: isPaused, mayLoseLocks };
@@ -477,8 +478,8 @@ export class StepCoordinator {
       step: async (fences) => {
         // The primary may have begun its import during the comparison.
         const proposed =
-          (await this.#rollbackRefusal(order, from.phase)) ??
-          (await this.#propose(order, from.step, overridden, fences, leadership));
+          (await this.#rollbackRefusal(request, from.phase)) ??
+          (await this.#propose(request, from.step, overridden, fences, leadership));
         return 'refused' in proposed
           ? proposed
           : { ...proposed, head: leadership?.head() ?? gateway.ownHead() };
@@ -490,17 +491,18 @@ export class StepCoordinator {
         gateway.log.info({ of, prefix, to, stage }, 'the authority moves');
       },
     };
-    if (isKv && to === 'cutover') await this.#parts.sessionsReady(actMs);
-    const writePauseMsMax = writePauseMsOf(order.hold ?? '') ?? settings.writePauseMsMax;
+    if (isKv && to === 'cutover') await this.#parts.sessionsReady(applyMsMax);
+    const writePauseMsMax = writePauseMsOf(request.hold ?? '') ?? settings.writePauseMsMax;
     const acceptsContested = overridden.includes(writesPastGateways);
     // That gate may have been green a moment ago.
-    const acceptsLowerIndexes = [...order.skip, ...overridden].includes(indexesGrow);
+    const acceptsLowerIndexes = [...request.skip, ...overridden].includes(indexesGrow);
     const outcome = await moveAuthority(
       { of, prefix, from, to, writePauseMsMax, acceptsContested, acceptsLowerIndexes },
       actions,
     );
     // Consul's values of contested keys now win, so they are copied to the gateways.
-    if (outcome.kind === 'moved' && acceptsContested) await actions.compare(actMs, false).catch(() => {});
+    if (outcome.kind === 'moved' && acceptsContested)
+      await actions.compare(applyMsMax, false).catch(() => {});
     return outcome;
   }
 
@@ -521,12 +523,12 @@ export class StepCoordinator {
       this.#participants(without).map((name) => ask(gateway, name, calls.head, {})),
     );
     const heads = answers.flatMap(({ groupHeads, ...head }) => [head, ...groupHeads]);
-    await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, actMs)));
+    await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, applyMsMax)));
     return heads;
   }
 
   async #propose(
-    { kind: of, prefix, phase, reason }: StepOrder,
+    { kind: of, prefix, phase, reason }: StepRequest,
     expectStep: number,
     overridden: readonly string[],
     fences: readonly LogPosition[],

@@ -10,9 +10,12 @@ export interface LateGateway {
 }
 
 /** How long gateways get to apply a step that was made, milliseconds. */
-export const actMs = 10_000;
+export const applyMsMax = 10_000;
 
-/** Waits until the gateways have applied the step of a rule, and answer no older request. Returns those that have not. */
+/**
+ * Waits until the gateways have applied the step of a rule, and have finished the requests that they routed before it. Returns
+ * those that have not.
+ */
 export async function untilApplied(
   gateway: GatewayPort,
   { of, prefix, step }: PhaseRule,
@@ -23,7 +26,7 @@ export async function untilApplied(
     members.map(async ({ nodeName, alive }) => {
       if (!alive) return [{ gateway: nodeName, why: 'it is not reachable' }];
       try {
-        await ask(gateway, nodeName, calls.untilApplied, { of, prefix, step, waitMs: actMs });
+        await ask(gateway, nodeName, calls.untilApplied, { of, prefix, step, waitMs: applyMsMax });
         return [];
       } catch (error) {
         return [{ gateway: nodeName, why: errorText(error) }];

@@ -56,7 +56,7 @@ export class OwnHeadQuery {
   }
 
   /** A member came back to life, or is heard of for the first time (`isNew`). */
-  memberLives(id: string, isNew: boolean, nowMs: number): void {
+  memberIsAlive(id: string, isNew: boolean, nowMs: number): void {
     if (this.#answered.has(id) || (isNew && nowMs > this.#startMs + newcomersAfterMs)) return;
     // At the start all members are named in one step. The next tick chooses among them.
     if (this.#hasChosen) this.#asked.set(id, { dueMs: nowMs, tries: 0 });

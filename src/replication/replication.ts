@@ -177,7 +177,7 @@ export class Replication {
       this.#hasPlannedSync = true;
       this.#sync.plan(undefined, now.monoMs + gatherMs);
     }
-    this.#ownHeadQuery.memberLives(peer.id, existing === undefined, now.monoMs);
+    this.#ownHeadQuery.memberIsAlive(peer.id, existing === undefined, now.monoMs);
     if (existing !== undefined) this.#partitionRecovery.memberReturned(peer, now.monoMs);
   }
 

@@ -131,7 +131,7 @@ export class Topology {
     return undefined;
   }
 
-  /** A region's relay for an origin, its standby, and a third one, as far as there are this many. */
+  /** A region's relay for an origin, its standby, and a third one, as far as they exist. */
   relays(key: string, region: string): readonly string[] {
     const members = this.#regions.get(region);
     if (members === undefined) return none;

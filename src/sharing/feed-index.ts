@@ -6,7 +6,10 @@ import type { RowSource } from './row-sources.ts';
 /** Beyond this many changed topics it is cheaper to read everything again than to remember them. */
 const touchedMax = 100_000;
 
-/** The digests of a feed's rows. A commit only notes what it touched; `refresh` reads that, in slices. */
+/**
+ * The digests of the rows of a feed, which is a set of rows that one datacenter, its home, shares with others. A commit only notes
+ * what it touched; `refresh` reads that, in slices.
+ */
 export class FeedIndex {
   readonly digests = new Digests();
   readonly source: RowSource;

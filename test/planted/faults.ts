@@ -313,7 +313,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   },
   {
     name: 'one refused registration keeps the others back',
-    file: 'migration/reverse/rules/passing-trouble.ts',
+    file: 'migration/reverse/rules/transient-error.ts',
     change: ['status === 500 && troubles.test(text)', 'true'],
     caughtBy: ['migration/reverse/catalog/catalog-reverse-replication', 'a refused registration'],
   },

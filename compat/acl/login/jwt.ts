@@ -22,7 +22,7 @@ const fields = {
   ClockSkewLeeway: 'duration',
 } as const;
 
-/** Of signatures with a private key: a shared secret would be one that the public keys are no secret for. */
+/** Only asymmetric algorithms. With a symmetric one, anybody could sign a token with the public key as the secret. */
 const algorithms = ['RS256', 'RS384', 'RS512', 'ES256', 'ES384', 'ES512', 'PS256', 'PS384', 'PS512', 'EdDSA'];
 
 /** How far a missing expiry or start is from the other time, and how far clocks may differ. Consul's, in seconds. */

@@ -2,7 +2,7 @@ import type { Steps } from '../../../src/kernel/steps.ts';
 import { Chunks } from '../../../src/kernel/chunks.ts';
 
 // The difference between two byte strings: a list of instructions that makes the target from the base. An instruction is three
-// numbers of 32 bits and some bytes: this many new bytes follow, and after them this many bytes are copied from this position in the base.
+// numbers of 32 bits and some bytes: how many new bytes follow, how many bytes are copied after them, and from which position in the base.
 
 const instructionBytes = 12;
 const blockBytes = 32;

@@ -100,7 +100,7 @@ export function countTxn(counts: ClientCounts, request: ApiRequest, all: readonl
     );
 }
 
-/** A tree that is deeper than prefixes are counted lies within one of them, and ties nothing. */
+/** A tree that is deeper than prefixes are counted lies within one of them, so it forces no two prefixes into one zone. */
 function treeOf(key: string): readonly string[] {
   return key.includes('/', usagePrefix(key).length) ? [] : [key.slice(0, 256)];
 }

@@ -1,5 +1,5 @@
 import { errorText } from '../../../src/kernel/error-text.ts';
-import type { AclLink, AclGrantsOrder } from '../../../src/state/acl/links.ts';
+import type { AclLink, AclGrantsInput } from '../../../src/state/acl/links.ts';
 import {
   anonymousSecret,
   findAcl,
@@ -123,7 +123,7 @@ function grantsOf(
   view: ReadView,
   bound: readonly Bound[],
   datacenter: string,
-): (AclGrantsOrder & { readonly roles: readonly AclLink[] }) | undefined {
+): (AclGrantsInput & { readonly roles: readonly AclLink[] }) | undefined {
   const of = (type: Bound['type']): readonly Bound[] => bound.filter((each) => each.type === type);
   const existing = (table: 'role' | 'policy'): readonly AclLink[] =>
     of(table).flatMap(({ name }) => {

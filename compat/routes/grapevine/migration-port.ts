@@ -13,7 +13,7 @@ export type MigrationQuestion =
   | 'acl-check';
 
 /** What operators can change in a migration over HTTP. */
-export type MigrationOrder =
+export type MigrationCommand =
   | 'step'
   | 'pause'
   | 'resume'
@@ -33,21 +33,21 @@ export type MigrationOrder =
 export interface MigrationAnswer {
   readonly status: number;
   readonly body: unknown;
-  /** Of a 409: whether the conflict may end by itself. If omitted: it will not. */
+  /** For a 409: true if the conflict is transient, so that a retry may succeed. */
   readonly isPassing?: boolean | undefined;
 }
 
 /** Reads a path in another datacenter, with the caller's token. Rejects if no gateway there responds. */
-export type AskAbroad = (datacenter: string, path: string) => Promise<Reply>;
+export type AskOtherDatacenter = (datacenter: string, path: string) => Promise<Reply>;
 
 /** The migration as routes use it. It validates parameters and bodies itself, and names to the caller what that one may see. */
 export interface MigrationPort {
-  /** With `abroad`, a status has a row for each datacenter. */
+  /** With `askOtherDatacenter`, a status has a row for each datacenter. */
   ask(
     what: MigrationQuestion,
     query: Readonly<Record<string, string>>,
     caller: Caller,
-    abroad?: AskAbroad,
+    askOtherDatacenter?: AskOtherDatacenter,
   ): Promise<MigrationAnswer>;
-  order(what: MigrationOrder, body: unknown, caller: Caller): Promise<MigrationAnswer>;
+  execute(what: MigrationCommand, body: unknown, caller: Caller): Promise<MigrationAnswer>;
 }

@@ -8,11 +8,16 @@ import {
   type RouteResult,
 } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
-import type { AskAbroad, MigrationAnswer, MigrationOrder, MigrationQuestion } from './migration-port.ts';
+import type {
+  AskOtherDatacenter,
+  MigrationAnswer,
+  MigrationCommand,
+  MigrationQuestion,
+} from './migration-port.ts';
 import { lacks, needsAclWrite, needsOperator, type Guard } from '../../acl/rights.ts';
 import type { Handler, Route } from '../route.ts';
 
-const orderBytesMax = 64 * 1024 * 1024;
+const commandBytesMax = 64 * 1024 * 1024;
 
 const none = failure(404, 'no migration runs in this gateway');
 
@@ -20,22 +25,22 @@ const none = failure(404, 'no migration runs in this gateway');
 function question(what: MigrationQuestion): Handler {
   return (request, { migration, sharing }) => {
     if (migration === undefined) return none;
-    const abroad: AskAbroad | undefined =
+    const askOtherDatacenter: AskOtherDatacenter | undefined =
       sharing && request.query.has('datacenters')
         ? (datacenter, path) =>
             sharing.ask(datacenter, { ...withQuery(request, 'datacenters', undefined), path })
         : undefined;
-    return later(request, migration.ask(what, parameters(request), request.caller, abroad));
+    return later(request, migration.ask(what, parameters(request), request.caller, askOtherDatacenter));
   };
 }
 
 /** A handler for PUT with a JSON object. It answers when the order was carried out or has failed. */
-function order(what: MigrationOrder): Handler {
+function command(what: MigrationCommand): Handler {
   return (request, { migration }: RouteContext): RouteResult => {
     if (migration === undefined) return none;
     const body = parsed(request.body);
     if (body === undefined) return failure(400, 'Request decode failed: the body must be a JSON object');
-    return later(request, migration.order(what, body, request.caller));
+    return later(request, migration.execute(what, body, request.caller));
   };
 }
 
@@ -90,28 +95,28 @@ export const migrationRoutes: readonly Route[] = [
   { path: `${base}/gates`, methods: { GET: question('gates') }, ...own, note },
   { path: `${base}/plan`, methods: { GET: question('plan') }, ...own, note },
   { path: `${base}/report`, methods: { GET: question('report') }, ...own, note },
-  { path: `${base}/report/restart`, methods: { PUT: order('report-restart') }, ...own, note },
-  { path: `${base}/report/probe`, methods: { PUT: order('report-probe') }, ...own, note },
+  { path: `${base}/report/restart`, methods: { PUT: command('report-restart') }, ...own, note },
+  { path: `${base}/report/probe`, methods: { PUT: command('report-probe') }, ...own, note },
   { path: `${base}/usage`, methods: { GET: question('usage') }, ...own, note },
   { path: `${base}/samples`, methods: { GET: question('samples') }, ...own, note },
   { path: `${base}/acl-check`, methods: { GET: question('acl-check') }, ...own, guard: needsAclWrite, note },
-  { path: `${base}/acl-pause`, methods: { PUT: order('acl-pause') }, ...own, guard: needsAclWrite, note },
+  { path: `${base}/acl-pause`, methods: { PUT: command('acl-pause') }, ...own, guard: needsAclWrite, note },
   { path: `${base}/quarantine`, methods: { GET: question('quarantine') }, ...own, note },
-  { path: `${base}/quarantine/drop`, methods: { PUT: order('quarantine-drop') }, ...own, note },
-  { path: `${base}/accept-source`, methods: { PUT: order('accept-source') }, ...own, note },
-  { path: `${base}/step`, methods: { PUT: order('step') }, ...own, note },
-  { path: `${base}/pause`, methods: { PUT: order('pause') }, takesRecoveryToken: true, ...own, note },
-  { path: `${base}/resume`, methods: { PUT: order('resume') }, ...own, note },
-  { path: `${base}/breaker`, methods: { PUT: order('breaker') }, ...own, note },
-  { path: `${base}/panic`, methods: { PUT: order('panic') }, takesRecoveryToken: true, ...own, note },
-  { path: `${base}/verify`, methods: { PUT: order('verify') }, ...own, note },
+  { path: `${base}/quarantine/drop`, methods: { PUT: command('quarantine-drop') }, ...own, note },
+  { path: `${base}/accept-source`, methods: { PUT: command('accept-source') }, ...own, note },
+  { path: `${base}/step`, methods: { PUT: command('step') }, ...own, note },
+  { path: `${base}/pause`, methods: { PUT: command('pause') }, takesRecoveryToken: true, ...own, note },
+  { path: `${base}/resume`, methods: { PUT: command('resume') }, ...own, note },
+  { path: `${base}/breaker`, methods: { PUT: command('breaker') }, ...own, note },
+  { path: `${base}/panic`, methods: { PUT: command('panic') }, takesRecoveryToken: true, ...own, note },
+  { path: `${base}/verify`, methods: { PUT: command('verify') }, ...own, note },
   {
     path: `${base}/repair`,
-    methods: { PUT: order('repair') },
-    bodyBytesMax: () => orderBytesMax,
+    methods: { PUT: command('repair') },
+    bodyBytesMax: () => commandBytesMax,
     ...own,
     note,
   },
-  { path: `${base}/host`, methods: { PUT: order('host') }, ...own, guard: needsHost, note },
-  { path: `${base}/rehearse`, methods: { PUT: order('rehearse') }, ...own, note },
+  { path: `${base}/host`, methods: { PUT: command('host') }, ...own, guard: needsHost, note },
+  { path: `${base}/rehearse`, methods: { PUT: command('rehearse') }, ...own, note },
 ];

@@ -19,7 +19,7 @@ class ClassState {
  * Shares the connections for clients' requests. Up to half of them are reserved, in equal parts for all classes of requests, so a
  * class is never stopped by the others. The rest are common, and each goes to the waiting class that has the fewest.
  *
- * A list, or a request in the classes `long` and `abroad`, may keep its slot for a long time. A client or datacenter gets no further
+ * A list, or a request in the classes `long` and `remote`, may keep its slot for a long time. A client or datacenter gets no further
  * such slot once it has as many as are free, so it leaves about half for the next one.
  */
 export class ConnectionSlots {
@@ -86,7 +86,7 @@ export class ConnectionSlots {
   }
 
   #mayTake({ requestClass, client, list }: QueueKey, free: number): boolean {
-    const isSlow = requestClass === 'long' || requestClass === 'abroad' || list !== undefined;
+    const isSlow = requestClass === 'long' || requestClass === 'remote' || list !== undefined;
     const room = list === undefined ? free : Math.min(free, this.#listsMax - this.#lists[list]);
     return room > (isSlow ? (this.#classes[requestClass].takenBy.get(client) ?? 0) : 0);
   }

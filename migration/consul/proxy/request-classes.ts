@@ -6,7 +6,7 @@ import { priorityOf } from '../../../compat/wire/priority-requests.ts';
  *
  * - `read` and `write` wait while Consul has no leader, and `stale` does not;
  * - `long`: lists and other requests that may take seconds when all is well;
- * - `abroad`: requests for other datacenters, which may be silent.
+ * - `remote`: requests for other datacenters, which may be silent.
  */
 export const requestClasses = [
   'renewal',
@@ -18,7 +18,7 @@ export const requestClasses = [
   'write',
   'stale',
   'long',
-  'abroad',
+  'remote',
 ] as const;
 export type RequestClass = (typeof requestClasses)[number];
 
@@ -41,7 +41,7 @@ export function queueKeyOf(request: UpstreamRequest, datacenter: string): QueueK
   const other = otherDatacenterOf(path, datacenter);
   const priority = priorityOf(method, path);
   if (other !== undefined)
-    return { requestClass: 'abroad', client: priority === undefined ? other : `${other} ${priority}` };
+    return { requestClass: 'remote', client: priority === undefined ? other : `${other} ${priority}` };
   // The stale look-up of a token stands in for one that waits for a leader.
   const isRead = method === 'GET' || isReadingTxn(request);
   const isStale = isRead && /[?&]stale\b/.test(path);

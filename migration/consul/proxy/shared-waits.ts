@@ -27,7 +27,7 @@ export interface SharedWaitsOptions {
   /** How many blocking queries may wait at Consul at once, if there are this many watches. It may change at any time. */
   readonly slotsMax: (watches: number) => number;
   /**
-   * Whether Consul must never have more queries than this many slots. It keeps a cancelled query until its wait is over. So none is
+   * Whether Consul must never have more queries than `slots`. It keeps a cancelled query until its wait is over. So none is
    * cancelled then, and half of the slots get only short waits, so that other watches can have them soon.
    */
   readonly isStrict: (slots: number) => boolean;
@@ -135,12 +135,12 @@ export class SharedWaits {
 
   /** Whether changes arrive late, because watches wait for a slot. */
   get takesTurns(): boolean {
-    return this.#watches.size > this.#options.slotsMax(this.wanted) || this.#isAbroadFull;
+    return this.#watches.size > this.#options.slotsMax(this.wanted) || this.#isRemoteFull;
   }
 
   /** How many slots the watches need. Those of other datacenters leave as many free as they take. */
   get wanted(): number {
-    return this.#watches.size + this.#queue.abroad;
+    return this.#watches.size + this.#queue.remote;
   }
 
   get polling(): number {
@@ -225,7 +225,7 @@ export class SharedWaits {
   }
 
   /** Places are free, but the waiting watches are for datacenters that have their share. */
-  get #isAbroadFull(): boolean {
+  get #isRemoteFull(): boolean {
     return this.#queue.size > 0 && this.#taken < this.#slots;
   }
 
@@ -280,7 +280,7 @@ export class SharedWaits {
     for (const watch of this.#polling) {
       const { poll } = watch;
       if (poll === undefined || poll.isTimeSliced || this.#queue.keepsSlot(watch, this.#slots)) continue;
-      if (this.#isAbroadFull && watch.queueKey.requestClass !== 'abroad') continue;
+      if (this.#isRemoteFull && watch.queueKey.requestClass !== 'remote') continue;
       const leftMs = poll.startedMs + sliceMs - nowMs;
       if (leftMs > 0) {
         this.#sliceTimer = setTimeout(() => this.#pump(), leftMs);
@@ -309,14 +309,14 @@ export class SharedWaits {
     }
     if (index === undefined) return;
     this.#queue.count(watch, 1);
-    const isAbroad = watch.queueKey.requestClass === 'abroad';
+    const isRemote = watch.queueKey.requestClass === 'remote';
     const crowded =
       this.#queue.size > 0 &&
-      (isAbroad ? this.wanted : this.#watches.size) > this.#slots &&
+      (isRemote ? this.wanted : this.#watches.size) > this.#slots &&
       !this.#queue.keepsSlot(watch, this.#slots);
     const wantedMs = Math.min(watch.waitMsMax, Math.max(waitMsMin, Math.ceil(dueMs - startedMs)));
     watch.waitMsMax = waitMsMax;
-    const isShort = crowded || (this.#isStrict && (isAbroad ? 4 : 2) * (this.#taken + 1) > this.#slots);
+    const isShort = crowded || (this.#isStrict && (isRemote ? 4 : 2) * (this.#taken + 1) > this.#slots);
     const waitMs = isShort ? Math.min(wantedMs, Math.round(this.#sliceMs())) : wantedMs;
     const control = new AbortController();
     const poll: Poll = { index, startedMs, waitMs, isTimeSliced: crowded, control };

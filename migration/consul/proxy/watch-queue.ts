@@ -13,7 +13,7 @@ const monitorShare = 1 / 2;
 export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
   readonly #monitors = new FairQueue<Watch>();
   readonly #others = new FairQueue<Watch>();
-  readonly #running = { monitor: 0, abroad: 0 };
+  readonly #running = { monitor: 0, remote: 0 };
   readonly #runningByDatacenter = new Map<string, number>();
 
   get size(): number {
@@ -21,8 +21,8 @@ export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
   }
 
   /** The running queries for other datacenters. */
-  get abroad(): number {
-    return this.#running.abroad;
+  get remote(): number {
+    return this.#running.remote;
   }
 
   add(watch: Watch): void {
@@ -33,11 +33,11 @@ export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
     this.#queueOf(watch).delete(watch.queueKey.client, watch);
   }
 
-  /** Removes the watch that gets a free one of this many slots. Undefined: none may have it. */
+  /** Removes the watch that gets a free slot, given the total number of `slots`. Undefined: none may have it. */
   take(slots: number): Watch | undefined {
     const mayGo = ({ queueKey }: Watch): boolean =>
-      queueKey.requestClass !== 'abroad' ||
-      Math.max(1, this.#runningByDatacenter.get(queueKey.client) ?? 0) < slots - this.#running.abroad;
+      queueKey.requestClass !== 'remote' ||
+      Math.max(1, this.#runningByDatacenter.get(queueKey.client) ?? 0) < slots - this.#running.remote;
     const first = this.#running.monitor < monitorShare * slots ? this.#monitors.take() : undefined;
     return first ?? this.#others.take(mayGo) ?? this.#monitors.take();
   }
@@ -52,8 +52,8 @@ export class WatchQueue<Watch extends { readonly queueKey: QueueKey }> {
 
   /** To be called with 1 when a query of the watch begins, and with -1 when it ends. */
   count({ queueKey: { requestClass, client } }: Watch, by: 1 | -1): void {
-    if (requestClass === 'monitor' || requestClass === 'abroad') this.#running[requestClass] += by;
-    if (requestClass !== 'abroad') return;
+    if (requestClass === 'monitor' || requestClass === 'remote') this.#running[requestClass] += by;
+    if (requestClass !== 'remote') return;
     const running = (this.#runningByDatacenter.get(client) ?? 0) + by;
     if (running === 0) this.#runningByDatacenter.delete(client);
     else this.#runningByDatacenter.set(client, running);

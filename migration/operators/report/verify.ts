@@ -5,7 +5,7 @@ import type { SweepResult } from '../../report/compare/sweep.ts';
 import type { Row as TallyRow } from '../../report/compare/tally.ts';
 import type { SweepEvidence } from '../../report/evidence/snapshot.ts';
 import type { PartContext } from '../../ports/parts.ts';
-import type { VerifyOrder } from '../orders.ts';
+import type { VerifyRequest } from '../request-bodies.ts';
 import {
   catalogKinds,
   type CatalogVerification,
@@ -29,7 +29,7 @@ export type SweepRule = (
 export async function verify(
   { phases }: PartContext,
   sweep: SweepRule,
-  { prefix, kind }: VerifyOrder,
+  { prefix, kind }: VerifyRequest,
 ): Promise<Verification> {
   const isMoved = phases.catalog !== undefined && !['passthrough', 'final'].includes(phases.catalog.phase);
   const wantsKeys = kind !== 'catalog';

@@ -28,8 +28,8 @@ const watchedBytesMax = 1_000_000;
 const task = 'looking for new keys';
 
 /**
- * Lists all names of a rule. That finds keys in the gaps between leaves, for which Consul has no cheaper read. It
- * sends no request while one leaf covers the whole rule.
+ * Lists all key names of a rule. That finds keys in the gaps between leaves (the prefixes that are each read with one request), for
+ * which Consul has no cheaper read. It sends no request while one leaf covers the whole rule.
  */
 export class NameScan implements Part {
   readonly role = 'scan';
@@ -80,9 +80,9 @@ export class NameScan implements Part {
     if (options.waiting !== undefined)
       this.wakeIndex = list.kind === 'keys' && list.names.length > 0 ? this.#index : 0;
     this.isFiltered = list.kind === 'keys' && list.meta.filtered;
-    const there = list.kind === 'keys' ? list.names : await namesAtConsul(deps, rule.prefix);
+    const atConsul = list.kind === 'keys' ? list.names : await namesAtConsul(deps, rule.prefix);
     const isThorough = this.#isThorough;
-    const all = await mergeNames([there, isThorough ? await namesHere(gateway.view, rule.prefix) : []]);
+    const all = await mergeNames([atConsul, isThorough ? await namesHere(gateway.view, rule.prefix) : []]);
     const own = await scheduler.run(
       task,
       filterEach(all, (name) => this.#host.owns(name)),
@@ -102,7 +102,7 @@ export class NameScan implements Part {
     }
     await scheduler.run(task, this.#join(all), options.signal);
     if (isThorough) this.#isThorough = false;
-    const bytes = (this.bytes = namesBytes(there));
+    const bytes = (this.bytes = namesBytes(atConsul));
     const restMs =
       Math.max(limits.restMs, (limits.tickMs * Math.min(bytes, smallBytes)) / smallBytes) +
       (1000 * Math.max(0, bytes - smallBytes)) / limits.scanBytesPerSecond;

@@ -34,7 +34,7 @@ const unseenDeletion = -2;
 
 /**
  * Writes that were not observed are assumed where reads need them: a version that no operation wrote was written at some
- * time before its first read ended, and any read that found no key may follow a deletion. So the response is `no` only where
+ * time before its first read ended, and any read that found no key may follow a deletion. So the result is `no` only where
  * the observed operations contradict each other.
  */
 export function checkLinearizable(

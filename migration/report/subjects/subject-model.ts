@@ -1,7 +1,10 @@
 import { z } from 'zod';
 import { count, counts, type Immutable, time } from '../model-values.ts';
 
-/** How many subjects of each type a gateway keeps, and a report lists. A full table drops an eighth. */
+/**
+ * A subject is a token, host, service, gateway or prefix whose responses are counted apart. This is how many of each type a gateway
+ * keeps, and a report lists. A full table drops an eighth.
+ */
 export const subjectsMax = {
   token: 12_000,
   host: 6_000,

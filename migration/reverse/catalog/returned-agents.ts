@@ -13,7 +13,7 @@ import { decodeObjects, stringOf } from '../../consul/read/decode.ts';
 import { isNodeNameMirrored } from '../../consul/rules/key-rules.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import { hasLiveAgent, isOldAgentWithAcls } from '../rules/kept-node.ts';
-import { isPassingTrouble } from '../rules/passing-trouble.ts';
+import { isTransientError } from '../rules/transient-error.ts';
 
 /** Whether some gateway gets the heartbeats of a light agent. */
 export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
@@ -30,7 +30,7 @@ export function isHeard(gateway: GatewayPort, node: string): Promise<boolean> {
 export async function readOldAgents(consul: Pick<Consul, 'ask'>): Promise<ReadonlySet<string> | undefined> {
   const answer = await consul.ask({ method: 'GET', path: '/v1/agent/members' });
   if (answer.kind !== 'answer') throw new Error(answer.why);
-  if (answer.status !== 200 && isPassingTrouble(answer.status, answer.body.toString()))
+  if (answer.status !== 200 && isTransientError(answer.status, answer.body.toString()))
     throw new Error(`Consul responds ${answer.status} to the request for its members`);
   const members = answer.status === 200 ? await decodeInSlices(answer.body, decodeObjects) : undefined;
   if (members?.ok !== true) return undefined;

@@ -4,7 +4,7 @@ import type { PartContext } from '../../ports/parts.ts';
 import { hasLiveAgent, isLiveAndMarked, keptWrite, type KeptWrite } from '../rules/kept-node.ts';
 import { unknownField, withoutEmptyNewFields, withoutField } from '../rules/older-source.ts';
 import { isFleetReading, nodeCreation, nodeRemoval } from '../rules/own-name.ts';
-import { isPassingTrouble } from '../rules/passing-trouble.ts';
+import { isTransientError } from '../rules/transient-error.ts';
 import { Refusals } from './refusals.ts';
 import type { GatewayPort } from '../../ports/gateway-port.ts';
 import type { Consul } from '../../consul/consul.ts';
@@ -328,7 +328,7 @@ export class SourceEntries {
       return true;
     }
     const why = describeAnswer(answer);
-    if (answer.kind !== 'answer' || isPassingTrouble(answer.status, answer.body.toString('utf8'))) {
+    if (answer.kind !== 'answer' || isTransientError(answer.status, answer.body.toString('utf8'))) {
       throw new Error(why);
     }
     if (this.refusals.add(name, { what, text, why, isRemoval })) {

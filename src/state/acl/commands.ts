@@ -5,7 +5,7 @@ import type { ReadView, Row } from '../store.ts';
 import { encodeValue } from '../values.ts';
 import type { WriteScope } from '../write-scope.ts';
 import { builtInPolicies } from './built-in.ts';
-import { resolveGrants, resolveRoles, type AclGrantsOrder, type AclLink } from './links.ts';
+import { resolveGrants, resolveRoles, type AclGrantsInput, type AclLink } from './links.ts';
 import { digestOfStored, sealedBy } from './secrets.ts';
 import {
   aclIndex,
@@ -39,7 +39,7 @@ export interface AclTokenPut {
   readonly kind: 'acl-token-put';
   readonly isNew: boolean;
   readonly token: Omit<AclToken, keyof AclGrants | 'roles' | 'authMethodTerm'> &
-    AclGrantsOrder & { readonly roles: readonly AclLink[] };
+    AclGrantsInput & { readonly roles: readonly AclLink[] };
 }
 
 export interface AclPolicyPut {
@@ -51,7 +51,7 @@ export interface AclPolicyPut {
 export interface AclRolePut {
   readonly kind: 'acl-role-put';
   readonly isNew: boolean;
-  readonly role: Omit<AclRole, keyof AclGrants> & AclGrantsOrder;
+  readonly role: Omit<AclRole, keyof AclGrants> & AclGrantsInput;
 }
 
 export interface AclAuthMethodPut {
@@ -73,7 +73,7 @@ export interface AclDelete {
 }
 
 /** Makes the first token, which may do everything. */
-export interface AclBootstrapOrder {
+export interface AclBootstrapInput {
   readonly kind: 'acl-bootstrap';
   readonly accessorId: string;
   readonly secretId: string;
@@ -133,7 +133,7 @@ export type AclCommand =
   | AclAuthMethodPut
   | AclBindingRulePut
   | AclDelete
-  | AclBootstrapOrder
+  | AclBootstrapInput
   | AclTakeOver
   | AclExpire
   | AclSeal;
@@ -326,7 +326,7 @@ function unlinkPolicy<T extends 'token' | 'role'>(
   if (policies.length < value.policies.length) write(scope, table, id, { ...value, policies });
 }
 
-function bootstrap(scope: WriteScope, order: AclBootstrapOrder): AclOutcome {
+function bootstrap(scope: WriteScope, order: AclBootstrapInput): AclOutcome {
   const { view } = scope;
   const { by, secretId, accessorId, createTime, resetIndex } = order;
   const before = getAcl(view, 'bootstrap', '');

@@ -9,10 +9,10 @@ export interface AclLink {
   readonly name: string;
 }
 
-export type AclGrantsOrder = Omit<AclGrants, 'policies'> & { readonly policies: readonly AclLink[] };
+export type AclGrantsInput = Omit<AclGrants, 'policies'> & { readonly policies: readonly AclLink[] };
 
 /** Ids in place of links, each once. */
-export function resolveGrants(view: ReadView, order: AclGrantsOrder): Result<AclGrants, string> {
+export function resolveGrants(view: ReadView, order: AclGrantsInput): Result<AclGrants, string> {
   const policies = resolve(view, 'policy', order.policies);
   if (!policies.ok) return policies;
   const { serviceIdentities, nodeIdentities, templatedPolicies } = order;

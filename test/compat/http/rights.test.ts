@@ -111,7 +111,7 @@ test('the recovery token may order a pause and a panic, and nothing else', async
   const orders: string[] = [];
   const migration = {
     ask: () => Promise.resolve({ status: 200, body: {} }),
-    order: (what: string) => {
+    execute: (what: string) => {
       orders.push(what);
       return Promise.resolve({ status: 200, body: {} });
     },

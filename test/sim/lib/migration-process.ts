@@ -6,7 +6,7 @@ import { outcomeOfPacket } from '../../../compat/dns/count-answer.ts';
 import { newCounters } from '../../../compat/dns/counters.ts';
 import { QueryHandler } from '../../../compat/dns/query-handler.ts';
 import { SessionRenewals } from '../../../compat/fleet/session-renewals.ts';
-import type { MigrationOrder, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
+import type { MigrationCommand, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Method } from '../../../compat/wire/http.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -103,9 +103,9 @@ export class MigrationProcess {
   }
 
   /** An operator's order; calls `done` with the answer, unless the process ends before. */
-  order(what: MigrationOrder, body: object, done: (status: number, body: unknown) => void): void {
+  order(what: MigrationCommand, body: object, done: (status: number, body: unknown) => void): void {
     this.#enter(async () => {
-      const answer = await this.#migration.port.order(what, body, unrestricted);
+      const answer = await this.#migration.port.execute(what, body, unrestricted);
       done(answer.status, answer.body);
     });
   }

@@ -1,5 +1,5 @@
 import { expect } from '@jest/globals';
-import type { MigrationOrder, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
+import type { MigrationCommand, MigrationQuestion } from '../../../compat/routes/grapevine/migration-port.ts';
 import type { Method } from '../../../compat/wire/http.ts';
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { Report } from '../../../migration/report/model.ts';
@@ -20,7 +20,7 @@ export class Site {
     this.scene = scene;
   }
 
-  order<T>(what: MigrationOrder, body: object): Promise<T> {
+  order<T>(what: MigrationCommand, body: object): Promise<T> {
     return this.#until((done) =>
       this.#at(this.scene.other).order(what, body, (_, answer) => done(answer as T)),
     );

@@ -9,13 +9,16 @@ type ListedSession = Omit<HeldSession, 'Session' | 'Keys'> & { readonly ID: stri
 
 /** Another datacenter may be Consul's, which lists its sessions without their keys. */
 function useHolders(): Live<readonly HeldSession[]> {
-  const isAbroad = shownDatacenter() !== '';
-  const own = useLive<readonly HeldSession[]>(isAbroad ? undefined : '/v1/grapevine/locks', wholeCatalogMs);
-  const { value, problem } = useLive<readonly ListedSession[] | null>(
-    isAbroad ? '/v1/session/list' : undefined,
+  const isOtherDatacenter = shownDatacenter() !== '';
+  const own = useLive<readonly HeldSession[]>(
+    isOtherDatacenter ? undefined : '/v1/grapevine/locks',
     wholeCatalogMs,
   );
-  if (!isAbroad) return own;
+  const { value, problem } = useLive<readonly ListedSession[] | null>(
+    isOtherDatacenter ? '/v1/session/list' : undefined,
+    wholeCatalogMs,
+  );
+  if (!isOtherDatacenter) return own;
   const held = (value ?? []).map((each) => ({ ...each, Session: each.ID, Keys: [], KeysComplete: false }));
   return { value: value === undefined ? undefined : held, problem };
 }

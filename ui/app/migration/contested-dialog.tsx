@@ -14,7 +14,7 @@ import { Confirm, type DialogProps } from './confirm.tsx';
 import { moment, ruleName } from './format.ts';
 import { fields, list, number, text } from './json-fields.ts';
 import type { Rule } from './status.ts';
-import { useMigrationAnswer } from './orders.ts';
+import { useMigrationAnswer } from './commands.ts';
 
 const keysMax = 20;
 
@@ -48,8 +48,8 @@ async function sidesOf(key: string): Promise<Sides> {
 }
 
 /** Shows both values of the keys that were changed at Consul after the cutover, and offers to keep either. */
-export function ContestedDialog(props: DialogProps & { readonly rule: Rule; readonly mayOrder: boolean }) {
-  const { rule, mayOrder, onClose } = props;
+export function ContestedDialog(props: DialogProps & { readonly rule: Rule; readonly mayCommand: boolean }) {
+  const { rule, mayCommand, onClose } = props;
   const { value, problem } = useMigrationAnswer(`quarantine?prefix=${encodeURIComponent(rule.prefix)}`);
   const rows = list(value).map(fields);
   const keys = rows.slice(0, keysMax).map((row) => text(row['key']) ?? '');
@@ -61,7 +61,7 @@ export function ContestedDialog(props: DialogProps & { readonly rule: Rule; read
   }, [value]);
   if (choice !== undefined) return <KeepDialog {...props} {...choice} />;
   const buttons = (chosen: readonly Sides[], of: string) =>
-    mayOrder &&
+    mayCommand &&
     chosen.every(({ key }) => mayWrite.get(key) !== false) &&
     [false, true].map((fromConsul) => {
       const label = `Keep ${fromConsul ? 'Consul’s' : 'the gateways’'}`;

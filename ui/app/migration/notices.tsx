@@ -80,11 +80,11 @@ function addDifferences(
 
 export function NoticeList(props: {
   readonly notices: readonly Notice[];
-  readonly mayOrder: boolean;
+  readonly mayCommand: boolean;
   readonly onAllow: (rule: Rule) => void;
   readonly onKeep: (rule: Rule) => void;
 }) {
-  const { notices, mayOrder, onAllow, onKeep } = props;
+  const { notices, mayCommand, onAllow, onKeep } = props;
   return (
     <>
       {notices.map(({ key, title, text, asks }) => (
@@ -94,7 +94,7 @@ export function NoticeList(props: {
             <div class="row">
               <button
                 type="button"
-                disabled={!mayOrder}
+                disabled={!mayCommand}
                 aria-label={`Keep them: ${ruleName(asks)}`}
                 onClick={() => onKeep(asks)}
               >
@@ -103,7 +103,7 @@ export function NoticeList(props: {
               <button
                 type="button"
                 class="danger"
-                disabled={!mayOrder}
+                disabled={!mayCommand}
                 aria-label={`Delete them at the gateways: ${ruleName(asks)}`}
                 onClick={() => onAllow(asks)}
               >

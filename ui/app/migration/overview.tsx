@@ -5,22 +5,22 @@ import { ago } from './format.ts';
 import type { View } from './status.ts';
 import { plural } from '../../../compat/text/format.ts';
 
-export type OverviewOrder = 'plan' | 'pause' | 'resume' | 'rehearse';
+export type OverviewCommand = 'plan' | 'pause' | 'resume' | 'rehearse';
 
 interface Props {
   readonly view: View;
-  readonly mayOrder: boolean;
-  readonly onOrder: (order: OverviewOrder) => void;
+  readonly mayCommand: boolean;
+  readonly onCommand: (sendCommand: OverviewCommand) => void;
 }
 
 /** The source, copying, sessions and rehearsals, each in a line or two. */
-export function Overview({ view, mayOrder, onOrder }: Props) {
+export function Overview({ view, mayCommand, onCommand }: Props) {
   const { source, copier, copying, gateways, rehearsal } = view;
   const address = gateways.find((gateway) => gateway.hasSource && gateway.address !== null)?.address ?? null;
   const trouble = copying.problem ?? gateways.find((gateway) => gateway.trouble !== null)?.trouble ?? null;
-  const canOrder = mayOrder && copier !== null;
-  const button = (what: OverviewOrder, label: string, enabled = canOrder) => (
-    <button type="button" class="small" disabled={!enabled} onClick={() => onOrder(what)}>
+  const canCommand = mayCommand && copier !== null;
+  const button = (what: OverviewCommand, label: string, enabled = canCommand) => (
+    <button type="button" class="small" disabled={!enabled} onClick={() => onCommand(what)}>
       {label}
     </button>
   );
@@ -51,7 +51,7 @@ export function Overview({ view, mayOrder, onOrder }: Props) {
         button={
           copying.paused === null
             ? button('pause', 'Pause replication…')
-            : button('resume', 'Resume replication', mayOrder)
+            : button('resume', 'Resume replication', mayCommand)
         }
       >
         <p class="value">

@@ -16,13 +16,13 @@ import { Gateways } from './gateways.tsx';
 import { Hosts } from './hosts.tsx';
 import { Headline } from './headline.tsx';
 import { NoticeList, noticesOf } from './notices.tsx';
-import { order } from './orders.ts';
-import { Overview, type OverviewOrder } from './overview.tsx';
+import { sendCommand } from './commands.ts';
+import { Overview, type OverviewCommand } from './overview.tsx';
 import { useHistory, usePageLog } from './page-log.ts';
 import { PlanDialog } from './plan-dialog.tsx';
 import { RestartDialog } from './restart-dialog.tsx';
 import { readRuleChecks, runningEvidence } from './rule-checks.ts';
-import { IdleRule, RuleCard, ruleKey, type RuleOrder, type RuleProps } from './rule-card.tsx';
+import { IdleRule, RuleCard, ruleKey, type RuleCommand, type RuleProps } from './rule-card.tsx';
 import { phases, readStatus, type Rule, type View } from './status.ts';
 import { StepDialog, type StepTarget } from './step-dialog.tsx';
 import { VerifyDialog } from './verify-dialog.tsx';
@@ -48,14 +48,16 @@ export function MigrationPage() {
   const history = useHistory(view, statusEveryMs);
   const { entries, log } = usePageLog(view);
   const { write } = useRights();
-  const mayOrder = useMayWrite('operator');
+  const mayCommand = useMayWrite('operator');
   const [dialog, setDialog] = useState<(props: DialogProps) => ComponentChildren>();
   const open = (make: (props: DialogProps) => ComponentChildren): void => setDialog(() => make);
   const close = (): void => setDialog(undefined);
 
   const writer = useWrite();
-  const orderNow = (what: string, body: object, said: string): void =>
-    writer.send(order(what, body), (outcome) => log(outcome.kind === 'done' ? said : failureText(outcome)));
+  const sendNow = (what: string, body: object, said: string): void =>
+    writer.send(sendCommand(what, body), (outcome) =>
+      log(outcome.kind === 'done' ? said : failureText(outcome)),
+    );
   const openStep = (target: StepTarget, phase: string): void => {
     const gateways = view?.gateways.map(({ name }) => name) ?? [];
     const evidence = phase === 'cutover' ? runningEvidence(checks.get(ruleKey(target))) : undefined;
@@ -63,17 +65,17 @@ export function MigrationPage() {
       <StepDialog {...props} target={target} phase={phase} gateways={gateways} evidence={evidence} />
     ));
   };
-  const orderOf = (rule: Rule, what: RuleOrder): void => {
+  const commandOf = (rule: Rule, what: RuleCommand): void => {
     if (what.kind === 'step') openStep(rule, what.phase);
     else if (what.kind === 'verify') open((props) => <VerifyDialog {...props} rule={rule} />);
     else if (what.kind === 'restart') open((props) => <RestartDialog {...props} rule={rule} />);
-    else open((props) => <ContestedDialog {...props} rule={rule} mayOrder={mayOrder} />);
+    else open((props) => <ContestedDialog {...props} rule={rule} mayCommand={mayCommand} />);
   };
-  const orderCopying = (what: OverviewOrder): void => {
+  const sendReplicationCommand = (what: OverviewCommand): void => {
     if (what === 'plan') open((props) => <PlanDialog {...props} />);
     else if (what === 'pause') open((props) => <PauseDialog {...props} />);
     else if (what === 'rehearse') open((props) => <RehearseDialog {...props} />);
-    else orderNow('resume', {}, 'Replication is resumed');
+    else sendNow('resume', {}, 'Replication is resumed');
   };
 
   if (view === undefined)
@@ -95,13 +97,13 @@ export function MigrationPage() {
           id="panic"
           type="button"
           class="danger"
-          disabled={!mayOrder}
+          disabled={!mayCommand}
           onClick={() => open((props) => <PanicDialog {...props} />)}
         >
           Panic
         </button>
       </div>
-      {write && !mayOrder && <p class="hint">Commands need a token with operator:write.</p>}
+      {write && !mayCommand && <p class="hint">Commands need a token with operator:write.</p>}
       <WriteFailure of={writer} />
       <Loaded of={{ value: view, problem: status.problem }}>
         {(now) => {
@@ -111,21 +113,21 @@ export function MigrationPage() {
             checks: checks.get(ruleKey(rule)),
             rules: now.rules,
             history,
-            mayOrder,
-            onOrder: (what: RuleOrder) => orderOf(rule, what),
+            mayCommand,
+            onCommand: (what: RuleCommand) => commandOf(rule, what),
           }));
           return (
             <>
               <Headline view={now} checks={checks} troubles={notices.length} />
               <NoticeList
                 notices={notices}
-                mayOrder={mayOrder}
+                mayCommand={mayCommand}
                 onAllow={(rule) => open((props) => <AllowDeletesDialog {...props} rule={rule} />)}
-                onKeep={(rule) => orderNow('breaker', { prefix: rule.prefix, allow: false }, 'They are kept')}
+                onKeep={(rule) => sendNow('breaker', { prefix: rule.prefix, allow: false }, 'They are kept')}
               />
               <Rules rules={rules} />
-              <NewRule view={now} mayOrder={mayOrder} onBegin={openStep} />
-              <Overview view={now} mayOrder={mayOrder} onOrder={orderCopying} />
+              <NewRule view={now} mayCommand={mayCommand} onBegin={openStep} />
+              <Overview view={now} mayCommand={mayCommand} onCommand={sendReplicationCommand} />
               <h2>Gateways</h2>
               <Gateways view={now} />
               <Hosts view={now} />
@@ -194,10 +196,10 @@ function Rules({ rules }: { readonly rules: readonly RuleProps[] }) {
 /** Takes the first step of a prefix that has no rule of its own. */
 function NewRule(props: {
   readonly view: View;
-  readonly mayOrder: boolean;
+  readonly mayCommand: boolean;
   readonly onBegin: (target: StepTarget, phase: string) => void;
 }) {
-  const { view, mayOrder, onBegin } = props;
+  const { view, mayCommand, onBegin } = props;
   const [prefix, setPrefix] = useState('');
   const [objection, setObjection] = useState('');
   if (view.rules.length === 0) return null;
@@ -223,7 +225,7 @@ function NewRule(props: {
           id="new-prefix"
           type="text"
           required
-          disabled={!mayOrder}
+          disabled={!mayCommand}
           value={prefix}
           placeholder="app/"
           autocomplete="off"
@@ -234,7 +236,7 @@ function NewRule(props: {
           }}
         />
       </label>
-      <button type="submit" disabled={!mayOrder}>
+      <button type="submit" disabled={!mayCommand}>
         Check the first step…
       </button>
       {objection !== '' && (

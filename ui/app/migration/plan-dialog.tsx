@@ -5,7 +5,7 @@ import { Prose } from '../parts/prose.tsx';
 import { visible } from '../parts/text.ts';
 import { bytes, count, duration } from './format.ts';
 import { fields, list, number, text, texts, type Fields } from './json-fields.ts';
-import { useMigrationAnswer } from './orders.ts';
+import { useMigrationAnswer } from './commands.ts';
 import { plural } from '../../../compat/text/format.ts';
 
 /** What there is to be moved, and what stands in the way. */

@@ -14,7 +14,7 @@ export function ruleKey({ kind, prefix }: { readonly kind: string; readonly pref
 }
 
 /** What can be asked for with the buttons of a rule. */
-export type RuleOrder =
+export type RuleCommand =
   | { readonly kind: 'step'; readonly phase: string }
   | { readonly kind: 'verify' | 'contested' | 'restart' };
 
@@ -23,8 +23,8 @@ export interface RuleProps {
   readonly rules: readonly Rule[];
   readonly checks: RuleChecks | undefined;
   readonly history: History;
-  readonly mayOrder: boolean;
-  readonly onOrder: (order: RuleOrder) => void;
+  readonly mayCommand: boolean;
+  readonly onCommand: (sendCommand: RuleCommand) => void;
 }
 
 /** A rule that has left passthrough: its phase, how far copying is, and its next steps. */
@@ -88,7 +88,7 @@ export function IdleRule(props: RuleProps) {
   );
 }
 
-function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
+function Buttons({ rule, mayCommand, onCommand }: RuleProps) {
   const name = ruleName(rule);
   const on = phases[rule.phase + 1];
   const back = phases[rule.phase - 1];
@@ -99,7 +99,7 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
         <button
           type="button"
           aria-label={`Contested keys of ${name}`}
-          onClick={() => onOrder({ kind: 'contested' })}
+          onClick={() => onCommand({ kind: 'contested' })}
         >
           {plural(contested, 'contested key')}…
         </button>
@@ -107,9 +107,9 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
       {rule.phase > 0 && (
         <button
           type="button"
-          disabled={!mayOrder}
+          disabled={!mayCommand}
           aria-label={`Verify ${name}`}
-          onClick={() => onOrder({ kind: 'verify' })}
+          onClick={() => onCommand({ kind: 'verify' })}
         >
           Verify…
         </button>
@@ -117,9 +117,9 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
       {(phases[rule.phase] === 'shadow' || phases[rule.phase] === 'local-reads') && (
         <button
           type="button"
-          disabled={!mayOrder}
+          disabled={!mayCommand}
           aria-label={`Restart the window of ${name}`}
-          onClick={() => onOrder({ kind: 'restart' })}
+          onClick={() => onCommand({ kind: 'restart' })}
         >
           Restart the window…
         </button>
@@ -127,9 +127,9 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
       {back !== undefined && (
         <button
           type="button"
-          disabled={!mayOrder || rule.phase === 6}
+          disabled={!mayCommand || rule.phase === 6}
           aria-label={`Back to ${back}: ${name}`}
-          onClick={() => onOrder({ kind: 'step', phase: back })}
+          onClick={() => onCommand({ kind: 'step', phase: back })}
         >
           ← {back}…
         </button>
@@ -138,9 +138,9 @@ function Buttons({ rule, mayOrder, onOrder }: RuleProps) {
         <button
           type="button"
           class="on"
-          disabled={!mayOrder}
+          disabled={!mayCommand}
           aria-label={`On to ${on}: ${name}`}
-          onClick={() => onOrder({ kind: 'step', phase: on })}
+          onClick={() => onCommand({ kind: 'step', phase: on })}
         >
           {on}… →
         </button>

@@ -7,7 +7,7 @@ import { useMayWrite } from '../rights.ts';
 import { token } from '../token.ts';
 import { useWrite } from '../write.ts';
 import { Field } from '../migration/confirm.tsx';
-import { order } from '../migration/orders.ts';
+import { sendCommand } from '../migration/commands.ts';
 import { RestartDialog } from '../migration/restart-dialog.tsx';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 
@@ -34,7 +34,7 @@ export function ReportPage() {
   const [evidence, setEvidence] = useState('');
   const [typed, setTyped] = useState('');
   const [isRestarting, setRestarting] = useState(false);
-  const mayOrder = useMayWrite('operator');
+  const mayCommand = useMayWrite('operator');
   const writer = useWrite();
   const query = queryOf(true, evidence);
   const refresh = (): void => setAsked((before) => before + 1);
@@ -43,7 +43,7 @@ export function ReportPage() {
     const wanted = typed.trim();
     if (wanted === '') setEvidence('');
     else
-      writer.send(order('report/probe', { evidence: wanted }), ({ kind }) => {
+      writer.send(sendCommand('report/probe', { evidence: wanted }), ({ kind }) => {
         if (kind !== 'done') return;
         setEvidence(wanted);
         refresh();
@@ -142,7 +142,7 @@ export function ReportPage() {
         />{' '}
         Name keys, hosts and services also in saved files, as with -reveal
       </label>
-      {mayOrder && (
+      {mayCommand && (
         <form class="row item new-rule" onSubmit={gather}>
           <Field label="Evidence to accept, such as 30m" value={typed} onChange={setTyped} />
           <button type="submit" aria-disabled={writer.isSending}>

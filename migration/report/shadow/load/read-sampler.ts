@@ -1,4 +1,4 @@
-/** A gateway is quiet up to this many reads in about this long a time. */
+/** A gateway is quiet up to this many reads in about this time. */
 const [quietReads, quietMs] = [300, 30_000];
 /** How many reads a busy gateway samples, and over which time it measures their rate. */
 const [busyPerSecond, rateMs] = [5, 2000];

@@ -13,7 +13,7 @@ export function writePauseMsOf(text: string): number | undefined {
   return ms >= 100 && ms <= 10_000 ? ms : undefined;
 }
 
-export const stepOrder = z.strictObject({
+export const stepRequest = z.strictObject({
   prefix: prefixSchema,
   phase: z.enum(phases),
   kind: kindSchema.default('kv'),
@@ -36,4 +36,4 @@ export const stepOrder = z.strictObject({
   /** The rule's step as the operator saw it; left out: whatever it is. */
   expectStep: z.int().nonnegative().optional(),
 });
-export type StepOrder = z.infer<typeof stepOrder>;
+export type StepRequest = z.infer<typeof stepRequest>;
