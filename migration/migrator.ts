@@ -30,7 +30,8 @@ import { FinalLocks } from './locks/final-locks.ts';
 import { StrandedLocks } from './locks/stranded-locks.ts';
 import { openConsulReplication } from './replication/consul-replication.ts';
 import { openBypass } from './report/bypass/bypass.ts';
-import { openShadow, type Shadow, type ShadowOptions } from './report/shadow/shadow.ts';
+import { openShadow, type Shadow } from './report/shadow/shadow.ts';
+import type { ShadowOptions } from './report/shadow/shadow-options.ts';
 import type { GatewayPort } from './ports/gateway-port.ts';
 import {
   writesToConsul,

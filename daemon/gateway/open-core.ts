@@ -12,7 +12,7 @@ import { isRepairedByStart, openState, type State } from './open-state.ts';
 import { openFleet, type Fleet } from './open-fleet.ts';
 import { migrationSettings } from './open-migration.ts';
 import { logDefect } from './log-defect.ts';
-import type { GatewayOptions } from './gateway.ts';
+import type { GatewayOptions } from './gateway-options.ts';
 
 /** The settings that a reload replaces. Code that runs later must read them from this object each time. */
 interface LiveSettings {

@@ -11,7 +11,8 @@ import { openServiceManager } from '../../src/io/host/service-manager.ts';
 import { shortageOf } from '../../src/io/host/shortage.ts';
 import { fatalDatabaseError, UnusableDatabaseError } from '../../src/io/store/sqlite/errors.ts';
 import { packageVersion } from '../package-version.ts';
-import type { GatewayOptions, RunningAgent } from './gateway.ts';
+import type { GatewayOptions } from './gateway-options.ts';
+import type { RunningAgent } from './gateway.ts';
 import { sourceStack } from './source-stack.ts';
 
 /**

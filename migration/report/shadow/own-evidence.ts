@@ -4,7 +4,7 @@ import { allTime, type EvidenceWindow } from '../evidence/window.ts';
 import { loadEvidence, saveEvidence } from './evidence-store.ts';
 import { inTime } from '../../../src/kernel/clock.ts';
 import { ResponseCounts } from '../../../compat/wire/response-counts.ts';
-import type { ShadowOptions } from './shadow.ts';
+import type { ShadowOptions } from './shadow-options.ts';
 import type { ShadowParts } from './shadow-parts.ts';
 import { StalenessMeter } from './staleness-meter.ts';
 

@@ -5,7 +5,7 @@ import { gatewayNodePrefix, type NodeNames } from '../../consul/rules/gateway-na
 import { ownNodes } from '../../consul/rules/gateway-nodes.ts';
 import { Evidence } from '../evidence/evidence.ts';
 import type { EvidencePart, Sampling } from '../evidence/snapshot.ts';
-import { restartedMs } from '../evidence/window.ts';
+import { restartedMs, type WindowRestart } from '../evidence/window.ts';
 import { answerIgnoreRules } from '../rules/ignore-rules.ts';
 import { Redactor } from '../rules/redactor.ts';
 import { CopyFacts } from '../subjects/copy-facts.ts';
@@ -31,14 +31,14 @@ import { StaleReads } from './versions/stale-reads.ts';
 import { isGatewayKey } from '../../consul/rules/gateway-keys.ts';
 import { DnsReads } from './dns-reads.ts';
 import { eventLoopLoad } from '../../ports/event-loop-load.ts';
-import type { Shadow, ShadowOptions } from './shadow.ts';
+import type { ShadowOptions } from './shadow-options.ts';
 
 /** What changes while the parts run, and is read by several of them. */
 interface ShadowState {
   /** Whether some rule is not `final`. */
   isMigrating: boolean;
   /** The times from which the evidence of a rule counts anew. */
-  restarts: Parameters<Shadow['splitAt']>[0];
+  restarts: readonly Pick<WindowRestart, 'rule' | 'atMs'>[];
 }
 
 export type ShadowParts = Readonly<ReturnType<typeof openShadowParts>>;

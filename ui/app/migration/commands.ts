@@ -11,6 +11,6 @@ export function useMigrationAnswer(path: string): Live<unknown> {
 }
 
 /** A command, which may take minutes. */
-export function sendCommand(what: string, body: object): Write {
+export function commandWrite(what: string, body: object): Write {
   return { method: 'PUT', path: `${base}/${what}`, timeoutMs, body: JSON.stringify(body) };
 }

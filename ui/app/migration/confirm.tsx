@@ -3,7 +3,7 @@ import { Dialog } from '../parts/dialog.tsx';
 import { visible } from '../parts/text.ts';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 import { failureText, useWrite, type Write } from '../write.ts';
-import { sendCommand } from './commands.ts';
+import { commandWrite } from './commands.ts';
 
 /** What every dialog is given. */
 export interface DialogProps {
@@ -35,7 +35,7 @@ export function Confirm(question: Question) {
   const writer = useWrite();
   const send = (): void =>
     writer.send(
-      { ...sendCommand(question.what, question.body), ...(question.check && { check: question.check }) },
+      { ...commandWrite(question.what, question.body), ...(question.check && { check: question.check }) },
       (outcome) =>
         tell(
           outcome.kind === 'done' ? question.result(outcome.body).said : `${title}: ${failureText(outcome)}`,

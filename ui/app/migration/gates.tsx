@@ -62,14 +62,12 @@ export function Gates({ gates, of }: { readonly gates: readonly Gate[]; readonly
 
 /** The gates that are not green, by their questions. Questions with a red gate come first. */
 export function stoppingOf(gates: readonly Gate[]): readonly Gate[] {
-  const open = gates
-    .filter(({ state }) => state !== 'green')
-    .toSorted((a, b) => sendCommand(a) - sendCommand(b));
+  const open = gates.filter(({ state }) => state !== 'green').toSorted((a, b) => rankOf(a) - rankOf(b));
   const questions = new Set(open.map(({ question }) => question));
   return [...questions].flatMap((asked) => open.filter(({ question }) => question === asked));
 }
 
-function sendCommand({ state, isWaiting }: Gate): number {
+function rankOf({ state, isWaiting }: Gate): number {
   return isWaiting ? 2 : state === 'red' ? 0 : 1;
 }
 
@@ -136,7 +134,7 @@ export function GateCount({ gates }: { readonly gates: readonly Gate[] }) {
     );
   }
   const [red = 0, unknown = 0, waiting = 0] = [0, 1, 2].map(
-    (rank) => stopping.filter((gate) => sendCommand(gate) === rank).length,
+    (rank) => stopping.filter((gate) => rankOf(gate) === rank).length,
   );
   const parts = [
     red > 0 && `${red} red`,

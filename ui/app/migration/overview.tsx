@@ -10,7 +10,7 @@ export type OverviewCommand = 'plan' | 'pause' | 'resume' | 'rehearse';
 interface Props {
   readonly view: View;
   readonly mayCommand: boolean;
-  readonly onCommand: (sendCommand: OverviewCommand) => void;
+  readonly onCommand: (command: OverviewCommand) => void;
 }
 
 /** The source, copying, sessions and rehearsals, each in a line or two. */

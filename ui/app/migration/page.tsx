@@ -16,7 +16,7 @@ import { Gateways } from './gateways.tsx';
 import { Hosts } from './hosts.tsx';
 import { Headline } from './headline.tsx';
 import { NoticeList, noticesOf } from './notices.tsx';
-import { sendCommand } from './commands.ts';
+import { commandWrite } from './commands.ts';
 import { Overview, type OverviewCommand } from './overview.tsx';
 import { useHistory, usePageLog } from './page-log.ts';
 import { PlanDialog } from './plan-dialog.tsx';
@@ -55,7 +55,7 @@ export function MigrationPage() {
 
   const writer = useWrite();
   const sendNow = (what: string, body: object, said: string): void =>
-    writer.send(sendCommand(what, body), (outcome) =>
+    writer.send(commandWrite(what, body), (outcome) =>
       log(outcome.kind === 'done' ? said : failureText(outcome)),
     );
   const openStep = (target: StepTarget, phase: string): void => {

@@ -24,7 +24,7 @@ export interface RuleProps {
   readonly checks: RuleChecks | undefined;
   readonly history: History;
   readonly mayCommand: boolean;
-  readonly onCommand: (sendCommand: RuleCommand) => void;
+  readonly onCommand: (command: RuleCommand) => void;
 }
 
 /** A rule that has left passthrough: its phase, how far copying is, and its next steps. */

@@ -10,7 +10,7 @@ import { Field, type DialogProps } from './confirm.tsx';
 import { duration, ruleName } from './format.ts';
 import { Gates, stoppingOf } from './gates.tsx';
 import { fields, list, number, text, texts } from './json-fields.ts';
-import { sendCommand } from './commands.ts';
+import { commandWrite } from './commands.ts';
 import { readGate } from './rule-checks.ts';
 
 /** The rule whose phase is to change. One that does not exist yet is at step 0. */
@@ -50,7 +50,7 @@ export function StepDialog({ target, phase, gateways, evidence: running, onClose
   const state: State = isMade ? 'made' : real.isSending ? 'making' : isLooking ? 'looking' : 'asking';
 
   const send = (dryRun: boolean): void => {
-    const step = sendCommand('step', {
+    const step = commandWrite('step', {
       kind: target.kind,
       prefix: target.prefix,
       phase,

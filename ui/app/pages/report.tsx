@@ -7,7 +7,7 @@ import { useMayWrite } from '../rights.ts';
 import { token } from '../token.ts';
 import { useWrite } from '../write.ts';
 import { Field } from '../migration/confirm.tsx';
-import { sendCommand } from '../migration/commands.ts';
+import { commandWrite } from '../migration/commands.ts';
 import { RestartDialog } from '../migration/restart-dialog.tsx';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 
@@ -43,7 +43,7 @@ export function ReportPage() {
     const wanted = typed.trim();
     if (wanted === '') setEvidence('');
     else
-      writer.send(sendCommand('report/probe', { evidence: wanted }), ({ kind }) => {
+      writer.send(commandWrite('report/probe', { evidence: wanted }), ({ kind }) => {
         if (kind !== 'done') return;
         setEvidence(wanted);
         refresh();

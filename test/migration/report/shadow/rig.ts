@@ -8,7 +8,8 @@ import { kvAbsence, kvRecord } from '../../../../migration/consul/rules/kv-recor
 import type { GatewayMember, GatewayPort } from '../../../../migration/ports/gateway-port.ts';
 import type { MigrationSettings, ObservedRead, PartContext } from '../../../../migration/ports/parts.ts';
 import type { EvidenceStore } from '../../../../migration/report/shadow/evidence-store.ts';
-import { openShadow, type Shadow, type ShadowOptions } from '../../../../migration/report/shadow/shadow.ts';
+import { openShadow, type Shadow } from '../../../../migration/report/shadow/shadow.ts';
+import type { ShadowOptions } from '../../../../migration/report/shadow/shadow-options.ts';
 import type { SourceAsker } from '../../../../migration/consul/proxy/source-proxy.ts';
 import type { KvEntry } from '../../../../migration/consul/read/consul-reader.ts';
 import { seededChance } from '../../../../migration/report/evidence/statistics.ts';
