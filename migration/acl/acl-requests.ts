@@ -4,7 +4,8 @@ import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-loca
 import { failure, type Reply } from '../../compat/wire/http.ts';
 import type { OtherDatacenters } from '../fleet/other-datacenters.ts';
 import type { PartContext } from '../ports/parts.ts';
-import type { Routed, Sides } from '../routing/routed-request.ts';
+import type { Routed } from '../routing/routed-request.ts';
+import type { Sides } from '../routing/sides.ts';
 import { AclPause } from './acl-pause.ts';
 import { AclsForSecondaries } from './acls-for-secondaries.ts';
 import { GlobalAclWrites } from './global-acl-writes.ts';

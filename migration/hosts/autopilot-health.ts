@@ -6,7 +6,8 @@ import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts
 import type { SourceProxy } from '../consul/proxy/source-proxy.ts';
 import { isFinished } from '../ports/is-over.ts';
 import type { PartContext } from '../ports/parts.ts';
-import type { Routed, Sides } from '../routing/routed-request.ts';
+import type { Routed } from '../routing/routed-request.ts';
+import type { Sides } from '../routing/sides.ts';
 
 const autopilotPaths: ReadonlySet<string> = new Set([
   '/v1/operator/autopilot/health',

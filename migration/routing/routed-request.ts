@@ -1,18 +1,10 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
-import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
+import type { ApiRequest, RouteResult } from '../../compat/wire/http.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { consulIndexMax } from '../consul/rules/consul-index.ts';
-import type { SourcePass } from './source-pass.ts';
 
 /** How a request is answered. Undefined: by this gateway's own route. */
 export type Routed = RouteResult | ProxiedRequest | undefined;
-
-/** What the rules for ACLs, snapshots and autopilot need of the router. */
-export interface Sides {
-  readonly consul: Pick<SourcePass, 'pass' | 'passUnruled' | 'ownsAny'>;
-  /** Resolves to the response for a routed request. Without `routed`, the request is routed from the beginning. */
-  readonly respond: (asked: RoutedRequest, routed?: Routed) => Promise<Reply>;
-}
 
 export function isBlocking({ options }: RoutedRequest): boolean {
   return options.index > 0;

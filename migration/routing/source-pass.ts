@@ -5,7 +5,7 @@ import { isTrial, type PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { renewed } from '../../compat/acl/rights.ts';
-import { type Routed } from './routed-request.ts';
+import type { Routed } from './routed-request.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';

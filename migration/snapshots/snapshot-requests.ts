@@ -3,7 +3,8 @@ import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { failure, type Reply } from '../../compat/wire/http.ts';
 import { authorityOf, clientRules } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
-import type { Routed, Sides } from '../routing/routed-request.ts';
+import type { Routed } from '../routing/routed-request.ts';
+import type { Sides } from '../routing/sides.ts';
 import { completeBackup } from './complete-backup.ts';
 
 /** Serves `/v1/snapshot` during a migration from the side that has all data, and refuses it if neither side has. */
