@@ -126,6 +126,28 @@ describe('restoring an archive', () => {
     );
   });
 
+  test('restored keys get their CreateIndex back, so a queue keeps its order', () => {
+    const [archive, fixture] = [new StateFixture(), new StateFixture()];
+    const queue = ['queue/c', 'queue/a', 'queue/b'];
+    const created = ({ store }: StateFixture) =>
+      queue.map((key) => kvEntry(must(store.get(Kind.kv, key)))?.createIndex);
+    for (const key of queue) put(archive, key, 'job');
+    fixture.nowUs = archive.nowUs;
+    put(fixture, 'queue/c', 'a later job of the same name');
+    restore(fixture, archive);
+    expect(created(fixture)).toEqual(created(archive));
+  });
+
+  test('a key from a clock that was ahead is not ordered after keys that are created after the restore', () => {
+    const [archive, fixture] = [new StateFixture(), new StateFixture()];
+    const created = (key: string) => must(kvEntry(must(fixture.store.get(Kind.kv, key)))).createIndex;
+    archive.nowUs += 60_000_000;
+    put(archive, 'queue/old', 'job');
+    restore(fixture, archive);
+    put(fixture, 'queue/new', 'job');
+    expect(created('queue/old')).toBeLessThan(created('queue/new'));
+  });
+
   test('a damaged archive leaves no recording of written keys behind', () => {
     const [archive, fixture] = [new StateFixture(), new StateFixture()];
     jest.spyOn(archive.store, 'snapshot').mockImplementation(() => {
