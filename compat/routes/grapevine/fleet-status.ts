@@ -132,7 +132,7 @@ function whyRoute({ rest: key, query, caller }: ApiRequest, context: RouteContex
     Flags: kv?.flags ?? null,
     Session: kv?.session ?? '',
     LockIndex: kv?.lockIndex ?? null,
-    CreateIndex: row?.createIndex ?? null,
+    CreateIndex: row?.born ?? null,
     ModifyIndex: row?.modifyIndex ?? null,
     Version:
       row === undefined

@@ -319,6 +319,7 @@ describe('why', () => {
       records: [{ kind: Kind.kv, key: 'us/x', stamp: 42, born: 41, value: encodeKv(value), ix: null }],
     });
     expect(await get('why/kv/us/x')).toMatchObject({
+      CreateIndex: 41,
       Version: { Written: null, Stamp: 42 },
       Phase: 'mirror',
       DecidedBySource: true,
