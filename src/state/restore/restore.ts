@@ -169,7 +169,9 @@ function writeRow(scope: WriteScope, row: Row, counts: Counts): void {
     row.term === defaultSourceTerm && (existing === undefined || compareVersions(row, existing) > 0);
   const written = mirrored
     ? scope.putVersion(row.kind, row.key, row, value, row.ix, row.born)
-    : row.kind === Kind.kv ? scope.putRestoredKey(row) : scope.put(row.kind, row.key, value, row.ix);
+    : row.kind === Kind.kv
+      ? scope.putRestoredKey(row)
+      : scope.put(row.kind, row.key, value, row.ix);
   applyCatalogSideEffects(scope, existing, written);
 }
 
