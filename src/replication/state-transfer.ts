@@ -76,7 +76,7 @@ export class StateTransfer {
     return this.#pages.length;
   }
 
-  /** Takes the next page; answers false for any other one. */
+  /** Takes the next page; returns false for any other one. */
   take(message: StatePageMessage): boolean {
     const page = unpackPage(message);
     if (this.hasAll || page === undefined || compareCursors(page.from, this.next) !== 0) return false;

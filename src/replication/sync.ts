@@ -319,7 +319,7 @@ export class Sync {
     this.#updateNextMs();
   }
 
-  /** A page of whole state; answers false when this session did not ask for it. */
+  /** A page of whole state; returns false when this session did not ask for it. */
   receiveStatePage(message: StatePageMessage, now: Instant): boolean {
     const session = this.#session;
     const transfer = session?.transfer;

@@ -44,7 +44,7 @@ export interface DriveLoopOptions {
   readonly machine: DriveMachine;
   readonly store: Store;
   readonly now: () => Instant;
-  /** Left out: Node's. */
+  /** If omitted: Node's. */
   readonly timers?: Timers;
   /** Called for each effect that answers no token, when its batch is durable. */
   readonly onEffect?: (effect: AdapterEffect) => void;
@@ -52,7 +52,7 @@ export interface DriveLoopOptions {
   readonly onBatch?: () => void;
   /** Called after effects that leave before their transaction is on disk. */
   readonly onSentEarly?: () => void;
-  /** Inputs in one transaction at most: bounds how long a commit blocks the event loop. Guess. */
+  /** Inputs in one transaction at most: bounds how long a commit blocks the event loop. The value is an estimate. */
   readonly batchMax?: number;
   /** The store failed, and nothing of the batch was applied or answered. The process must stop. */
   readonly onFatal: (error: unknown) => void;
@@ -76,7 +76,7 @@ interface Batch {
   touched: ReadonlySet<string>;
 }
 
-/** A batch takes no more inputs once it has run for so long: clients that only read are served before the next one. */
+/** A batch takes no more inputs once it has run for this long: clients that only read are served before the next one. */
 const batchMsMax = 3;
 
 /**
@@ -85,7 +85,7 @@ const batchMsMax = 3;
  */
 const lateBatchMsMax = 250;
 
-/** A batch that serves a request merges nothing of a lagging copy, unless the copies have had no time slice for so long. */
+/** A batch that serves a request merges nothing of a lagging copy, unless the copies have had no time slice for this long. */
 const copyWaitMsMax = 100;
 
 /** A time slice of the copies takes a third of the time since their last one, within these limits. */
@@ -121,7 +121,7 @@ export class DriveLoop {
   readonly #copies: CopyBacklog;
   /** When the copies last had a time slice, or did not lag. */
   #copiedMs = 0;
-  /** Set during a large command: runs its next slice, and answers whether that was the last one. */
+  /** Set during a large command: runs its next slice, and returns whether that was the last one. */
   #nextSlice: (() => boolean) | undefined;
   /** Set while a commit is not on disk yet: who waits for that. */
   #afterFlush: (() => void)[] | undefined;
@@ -197,7 +197,7 @@ export class DriveLoop {
     this.#stallListeners.add(listener);
   }
 
-  /** Resolves after so many milliseconds, also while the disk has stalled. */
+  /** Resolves after this many milliseconds, also while the disk has stalled. */
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => void this.#timers.after(ms, resolve));
   }

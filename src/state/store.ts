@@ -219,8 +219,8 @@ export interface KeyRow {
 }
 
 /**
- * Runs a slice of a transaction, unless the store is still busy with earlier ones. When `work` answers true that was the last one.
- * Call it until it answers true: then all slices are committed.
+ * Runs a slice of a transaction, unless the store is still busy with earlier ones. When `work` returns true that was the last one.
+ * Call it until it returns true: then all slices are committed.
  */
 export type SlicedTransaction = (work: () => boolean) => boolean;
 
@@ -253,7 +253,7 @@ export interface Store extends ReadView {
    * Undefined: the store cannot do that now.
    */
   beginSliced?(hurry: () => void): SlicedTransaction | undefined;
-  /** A part of a transaction (a savepoint). It is undone when `work` answers `keep: false` or throws. */
+  /** A part of a transaction (a savepoint). It is undone when `work` returns `keep: false` or throws. */
   attempt<T>(work: () => { readonly keep: boolean; readonly value: T }): T;
   /** As `attempt`, for a part that spans slices. Returns a function that ends it. */
   savepoint?(): (keep: boolean) => void;

@@ -10,7 +10,7 @@ export class MalformedError extends Error {
   override readonly name = 'MalformedError';
 }
 
-/** `pack` answers plain data for the codec; `unpack` checks plain data from it. */
+/** `pack` returns plain data for the codec; `unpack` checks plain data from it. */
 export interface Schema<T> {
   pack(value: T): unknown;
   /** @throws MalformedError */

@@ -112,7 +112,7 @@ test('contested keys, and whatever is not copied whole, need a person', () => {
   expect(migrationTroubles(statusOf({ reverse: { ...reverse, quarantined: 0, lost: false } }))).toEqual([]);
 });
 
-test('of a copied key it is said that the source decides it, and no time when it was written', () => {
+test('of a copied key it is said that Consul owns it, and no time when it was written', () => {
   const why: Why = {
     Key: 'app/a',
     Exists: true,

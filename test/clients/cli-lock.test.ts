@@ -56,7 +56,7 @@ describeServersWithCli('consul lock', (server) => {
     expect(await readFile(log, 'utf8')).toBe('done\n'.repeat(4));
   });
 
-  test('with -n=2, two processes are inside and a third waits for a place', async () => {
+  test('with -n=2, two processes are inside and a third waits for a slot', async () => {
     const [first, second] = [contend(['-n=2', 'places'], untilTold), contend(['-n=2', 'places'], untilTold)];
     await Promise.all([first.untilPrinted('inside'), second.untilPrinted('inside')]);
     const third = contend(['-n=2', 'places'], untilTold);

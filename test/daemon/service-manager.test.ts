@@ -28,7 +28,7 @@ afterEach(async () => {
 
 describeNeeding(['Linux', 'python3'], 'under a service manager', () => {
   test.each(['path', 'abstract'])(
-    'the gateway itself tells NOTIFY_SOCKET (%s) that it is ready, lives, reloads and stops',
+    'the gateway itself tells NOTIFY_SOCKET (%s) that it is ready, is alive, reloads and stops',
     async (kind) => {
       const address = kind === 'path' ? join(dir, 'notify') : `@${dir}`;
       const systemd = await NotifySocket.open(address);

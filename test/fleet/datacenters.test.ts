@@ -170,7 +170,7 @@ describe('two datacenters', () => {
   });
 
   test(
-    'one that is down does not hold the other one up, and is used again when it is back',
+    'one that is down does not delay the other one, and is used again when it is back',
     async () => {
       await b1.kill();
       await a1.putKey('meanwhile', 'yes');

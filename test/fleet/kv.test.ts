@@ -188,7 +188,7 @@ describe('keys of several owners, through any gateway', () => {
     );
 
     test(
-      'has two places of a semaphore for three who come through three gateways',
+      'has two slots of a semaphore for three who come through three gateways',
       async () => {
         const [first, second] = [contend(g1, '-n=2', 'ap/places'), contend(g2, '-n=2', 'ap/places')];
         await Promise.all([first.untilPrinted('inside'), second.untilPrinted('inside')]);

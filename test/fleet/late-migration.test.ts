@@ -37,7 +37,7 @@ describeRealConsul('a gateway that runs before anything is migrated', () => {
     });
     const { rules } = await first.json<Status>('/v1/grapevine/migration/status');
     expect(rules).toContainEqual(expect.objectContaining({ kind: 'kv', prefix: '', phase: 'passthrough' }));
-    // The source decides now, and this gateway has none to ask: it does not answer with what it holds itself.
+    // Consul is authoritative now, and this gateway has none to ask: it does not answer with what it holds itself.
     const answer = await first.get('/v1/kv/own/key');
     expect([answer.status, answer.text]).toEqual([500, expect.stringContaining('source')]);
   }, 180_000);

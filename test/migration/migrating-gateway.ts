@@ -91,7 +91,7 @@ export class MigratingGateway {
   /** A test may hold writes. */
   pauses: ClientRequestsParts['pauses'] = { pauseOf: () => undefined };
 
-  /** `address`: of the source; undefined: the gateway has none. */
+  /** `address`: of Consul; undefined: the gateway has none. */
   constructor(address: string | undefined, phases: FakePhases, options: MigratingGatewayOptions = {}) {
     const { sessions, passMs, ...limits } = options;
     this.phases = phases;
@@ -159,7 +159,7 @@ export class MigratingGateway {
     await this.http.close();
   }
 
-  /** Resolves when no write is under way, and what the source took is stored here. */
+  /** Resolves when no write is under way, and what Consul took is stored here. */
   async settled(): Promise<void> {
     await this.requests.dual?.settled();
   }

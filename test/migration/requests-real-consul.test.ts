@@ -59,7 +59,7 @@ describeRealConsul('a gateway that migrates from a real Consul', () => {
     await consul?.stop();
   });
 
-  /** Makes a session at the source. */
+  /** Makes a session at Consul. */
   const session = async (lockDelay = '0s'): Promise<string> => {
     const body = JSON.stringify({ NodeChecks: [], LockDelay: lockDelay });
     const answer = await direct('/v1/session/create', { method: 'PUT', body });
@@ -204,7 +204,7 @@ describeRealConsul('a gateway that migrates from a real Consul', () => {
 
   test('answers a list over both sides with each key from the side that decides it, and waits for both', async () => {
     for (const key of ['list/z', 'own/list', 'list/a']) {
-      // This gateway decides keys below own/: the entry at the source is out of date.
+      // This gateway decides keys below own/: the entry at Consul is out of date.
       await direct(`/v1/kv/${key}`, { method: 'PUT', body: `source ${key}` });
     }
     await here('/v1/kv/own/list', { method: 'PUT', body: 'here' });
@@ -231,7 +231,7 @@ describeRealConsul('a gateway that migrates from a real Consul', () => {
     await waitsFor(() => here('/v1/kv/own/new', { method: 'PUT', body: 'x' }));
   });
 
-  test('has a registration when its client is answered, although the source decides the catalog', async () => {
+  test('has a registration when its client is answered, although Consul owns the catalog', async () => {
     const write = async (path: string, sent: object): Promise<number> =>
       (await here(path, { method: 'PUT', body: JSON.stringify(sent) })).status;
     const { view } = migrating.gateway;

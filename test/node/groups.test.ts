@@ -110,7 +110,7 @@ describe('a group', () => {
     expect(await quiet.result(asked)).toEqual([refusal, refusal, refusal]);
   });
 
-  it('holds a default read through seconds without a leader, and then has the newest write', async () => {
+  it('delays a default read through seconds without a leader, and then has the newest write', async () => {
     const { quiet, leader, standbys } = await GroupFleet.start(4);
     const standby = must(standbys[0]);
     standby.pausedUntilMs = quiet.fleet.nowMs + 100;

@@ -264,7 +264,7 @@ function expectMirrored({ gateways, source }: Run): void {
   }
 }
 
-test('however zones are lent and taken back, all replicas end equal, late relays are conflicts, and lent keys are as at the source', () => {
+test('however zones are lent and taken back, all replicas end equal, late relays are conflicts, and lent keys are as at Consul', () => {
   let steps = 0;
   let conflicts = 0;
   fc.assert(
@@ -290,7 +290,7 @@ test('however zones are lent and taken back, all replicas end equal, late relays
   expect(conflicts).toBeGreaterThan(0);
 });
 
-test('however lent zones are taken over, all replicas end equal, and lent keys are as at the source', () => {
+test('however lent zones are taken over, all replicas end equal, and lent keys are as at Consul', () => {
   let steps = 0;
   fc.assert(
     fc.property(fc.array(opArbitrary(true), { minLength: 10, maxLength: 80, size: 'max' }), (ops) => {

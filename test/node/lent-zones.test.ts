@@ -68,7 +68,7 @@ function conflictsOf(at: Gateway): readonly string[] {
   return at.store.setAside('conflicts', 0, 99).map(({ key }) => key);
 }
 
-describe('a zone that is lent to the source', () => {
+describe('a zone that is lent to Consul', () => {
   test('accepts what any gateway relays, and refuses other writes with the phase', () => {
     const [p, q] = fleet('p', 'q') as [Gateway, Gateway];
     walk(p, 'dual', [p, q]);
@@ -167,7 +167,7 @@ describe('a zone that is lent to the source', () => {
     }
   });
 
-  test("lets the source's values win over those written here once it is lent again", () => {
+  test("lets Consul's values win over those written here once it is lent again", () => {
     const [p, q] = fleet('p', 'q') as [Gateway, Gateway];
     walk(p, 'cutover', [p, q]);
     p.do(put('a/x', 'local'));
@@ -230,7 +230,7 @@ describe('a zone that is lent to the source', () => {
       ]);
     });
 
-    test('keeps them over a late answer of the source', () => {
+    test('keeps them over a late answer of Consul', () => {
       const [p, q] = apart();
       converge([p, q]);
       expect(relay(q, ...older)).toMatchObject({ applied: 0, older: 2 });
@@ -253,7 +253,7 @@ describe('a zone that is lent to the source', () => {
 });
 
 describe('a step of a migration', () => {
-  test('goes one phase forward or back, or to passthrough while the source decides', () => {
+  test('goes one phase forward or back, or to passthrough while Consul is authoritative', () => {
     const [p] = fleet('p') as [Gateway];
     expect(step(p, 'dual', [p])).toMatchObject({ kind: 'refused', status: 409 });
     walk(p, 'shadow', [p]);

@@ -266,7 +266,7 @@ describe('KV commands', () => {
     expect(cas(2n ** 64n - 1n, '4')).toMatchObject({ applied: false });
   });
 
-  test('a conditional delete succeeds for a missing key and the held index, and fails for another one', () => {
+  test('a conditional delete succeeds for a missing key and the stored index, and fails for another one', () => {
     const machine = new Machine();
     const del = (cas: bigint): unknown => machine.do({ kind: 'kv-delete', key: 'a', cas });
     expect(del(5n)).toMatchObject({ applied: true });

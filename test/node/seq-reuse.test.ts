@@ -33,7 +33,7 @@ test("an entry from before the asker's start, above the head that it started wit
   expect(hasEntriesLostBy(b.replica, asks(a, headSeq))).toBe(true);
 });
 
-test('relayed entries prove no loss, since their stamps are indexes of the source and not times', () => {
+test('relayed entries prove no loss, since their stamps are indexes of Consul and not times', () => {
   const [a, b] = pair();
   const ask = asks(a, a.replica.headSeq + 1);
   const lend = { kind: 'migration-step', of: 'kv', prefix: 'x/', phase: 'mirror', expectStep: 0 } as const;

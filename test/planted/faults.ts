@@ -69,7 +69,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'grapevine snapshot restores the source',
     file: 'cli/fleet/snapshot.ts',
     change: ["'/v1/grapevine/snapshot'", "'/v1/snapshot'"],
-    caughtBy: ['migration/operators/snapshots', 'leaves the source alone'],
+    caughtBy: ['migration/operators/snapshots', 'leaves Consul alone'],
   },
   {
     name: 'an archive of one side is given for both',
@@ -105,7 +105,7 @@ export const plantedFaults: readonly PlantedFault[] = [
     name: 'a move does not wait for open writes',
     file: 'migration/routing/phase-interceptor.ts',
     change: ['this.#underWay.writes(of, prefix) + unstored', '0'],
-    caughtBy: [scenarios, 'on its way to the source'],
+    caughtBy: [scenarios, 'on its way to Consul'],
   },
   {
     name: 'nobody proves its hold',

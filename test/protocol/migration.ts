@@ -41,7 +41,7 @@ import { defaultsOf } from '../../compat/config/own-key.ts';
 import { migrationKeys } from '../../compat/config/own-keys.ts';
 import { mostGates } from '../support/skips.ts';
 
-/** One way between a gateway and the source, in ms. */
+/** One way between a gateway and Consul, in ms. */
 const sourceMs = 2;
 const settings = {
   ...defaultsOf(migrationKeys),
@@ -59,7 +59,7 @@ interface Parts {
   put(key: string, value: string): Promise<Reply>;
 }
 
-/** The migration of a small fleet from a source Consul. The first gateway copies from the source. */
+/** The migration of a small fleet from Consul. The first gateway copies from Consul. */
 export class Migration {
   readonly source = new FakeConsul();
   readonly #fleet: SmallFleet;
@@ -196,7 +196,7 @@ export class Migration {
     return { gateway, coordinator, put };
   }
 
-  /** The source as a gateway reaches it. */
+  /** Consul as a gateway reaches it. */
   #proxy(name: string): SourceProxy {
     const fleet = this.#fleet;
     return {
@@ -220,7 +220,7 @@ export class Migration {
   }
 }
 
-/** Reads all keys below a prefix at the source, and stores here what differs. */
+/** Reads all keys below a prefix at Consul, and stores here what differs. */
 async function compare(
   gateway: GatewayPort,
   proxy: SourceProxy,

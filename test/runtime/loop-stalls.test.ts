@@ -35,7 +35,7 @@ test('the longest stall is named by the part that took most of it, and forgotten
   expect(stalls.longest).toEqual({ what: 'nothing', ms: 0 });
 });
 
-test('every long hold is told, also after a longer one', () => {
+test('every long stall is reported, also after a longer one', () => {
   const { now, long, stalls } = clocked();
   for (const ms of [500, 200])
     stalls.during(

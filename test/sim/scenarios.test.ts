@@ -6,7 +6,7 @@ import { cutOff, loseEntries, play, prefix, ttlMs } from './lib/scene.ts';
 
 // Orders of events that random faults hardly ever hit. They run in the simulator's world, and its final checks judge them.
 
-test('a cutover keeps a write that is on its way to the source when the hold begins', async () => {
+test('a cutover keeps a write that is on its way to Consul when the write pause begins', async () => {
   const counts = await play(async ({ fleet, owner, other, cutOver }) => {
     const { migration } = fleet;
     migration.onStage = (_, { stage }) => {
@@ -26,7 +26,7 @@ test('a cutover keeps a write that is on its way to the source when the hold beg
   expect(counts['write 200']).toBe(1);
 });
 
-test('a held write succeeds at a gateway that hears late of the cutover', async () => {
+test('a paused write succeeds at a gateway that hears late of the cutover', async () => {
   const counts = await play(async ({ fleet, other, cutOver }) => {
     fleet.migration.onStage = (_, { stage }) => {
       if (stage !== 'step') return;
@@ -103,7 +103,7 @@ test('a gateway that starts from a backup loses no write in a zone that it has g
   expect(counts['write 200']).toBe(5);
 });
 
-test('after a panic, a gateway that is cut off and restarts shows what the source has', async () => {
+test('after a panic, a gateway that is cut off and restarts shows what Consul has', async () => {
   const statuses: number[] = [];
   await play(async ({ fleet, other, pass }) => {
     const { migration, clients } = fleet;

@@ -40,13 +40,13 @@ describe('the version of a node whose name switches between a gateway and a Cons
     );
   });
 
-  test('is not exceeded by the source while a gateway has the entry', () => {
+  test('is not exceeded by Consul while a gateway has the entry', () => {
     const own = written(undefined, 'gateway', 0, some);
     expect(told(own, 3, 100)).toMatchObject({ term: 7, timeline: 3, stamp: 100 });
     expect(compareVersions(told(own, 3, 100), own)).toBeLessThan(0);
   });
 
-  test("keeps the source's own order: by timeline, then by index", () => {
+  test("keeps Consul's own order: by timeline, then by index", () => {
     const gone = written(undefined, 'gateway', 0, null);
     const first = told(gone, 3, 5000);
     expect(sourceTimelineOf(first)).toBe(3);

@@ -121,7 +121,7 @@ describe('a write scope', () => {
       scope.putVersion(Kind.kv, 'a', { ...version, stamp: 8 }, new Uint8Array([2]), null, 5);
     });
     expect(store.get(Kind.kv, 'a')).toMatchObject({ stamp: 8, createIndex: 121, modifyIndex: 221 });
-    // Born anew at the source: another life of the key, so another CreateIndex.
+    // Born anew at Consul: another life of the key, so another CreateIndex.
     store.transact(() =>
       scopeOn(store, 300).putVersion(Kind.kv, 'a', { ...version, stamp: 12 }, new Uint8Array([2]), null, 11),
     );

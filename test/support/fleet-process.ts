@@ -337,7 +337,7 @@ export class FleetProcess {
           const alive = members.flatMap(([name, status]) => (status === memberStatus.alive ? [name] : []));
           return alive.toSorted().join() === names.join();
         });
-        // While it is moved to, the source's nodes are shown.
+        // While it is moved to, Consul's nodes are shown.
         if ('migration' in { ...this.#plan.config }) return;
         await gateway.untilAnswer('/v1/catalog/nodes', ({ text }) => {
           const nodes = (JSON.parse(text) as { Node: string }[]).map(({ Node }) => Node);
@@ -441,7 +441,7 @@ export function newKey(): string {
   return randomBytes(32).toString('base64');
 }
 
-/** Of a gateway that is moved to: what it says of nodes may be the source's. */
+/** Of a gateway that is moved to: what it says of nodes may be Consul's. */
 async function knowsItsPhases(url: string, signal: AbortSignal): Promise<boolean> {
   const response = await fetch(`${url}/v1/kv/_gw/absent`, { signal });
   await response.arrayBuffer();

@@ -16,7 +16,7 @@ export function startGateway(options: AgentOptions = {}): Promise<GatewayProcess
       command,
       namePrefix: 'gateway',
       startMsMax: 30_000,
-      // The catalog of one that migrates is the source's, which knows nothing of this node.
+      // The catalog of one that migrates is Consul's, which knows nothing of this node.
       ...(options.config !== undefined && 'migration' in options.config ? { isServing: isMigrating } : {}),
       args: (configFile) => [
         ...before,

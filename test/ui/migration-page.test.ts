@@ -115,7 +115,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
       http_config: { allow_write_http_from: ['127.0.0.1/32'] },
     };
     [gateway] = await Promise.all([startGateway({ config }), fill('largest/', 130)]);
-    // Steps are possible once a gateway copies and has reached the source.
+    // Steps are possible once a gateway copies and has reached Consul.
     await until(async () => {
       const status = (await (await fetch(`${gateway.url}${base}/status`)).json()) as Record<string, unknown>;
       return status['source'] !== null && status['runner'] !== null;
@@ -149,7 +149,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     await Promise.all([browser?.close(), gateway?.stop(), consul?.stop()]);
   });
 
-  test('shows the source, and that the first rules are in phase passthrough', async () => {
+  test('shows Consul, and that the first rules are in phase passthrough', async () => {
     await phaseOf('all keys').waitFor();
     expect(await phaseOf('all keys').textContent()).toBe('passthrough');
     expect(await phaseOf('the catalog').textContent()).toBe('passthrough');
@@ -492,7 +492,7 @@ describeBrowser('the live page of a migration', describeRealConsul, () => {
     expect(text).toMatch(/readconsistency\/1/);
   });
 
-  test('sends everything to the source once “panic” is typed', async () => {
+  test('sends everything to Consul once “panic” is typed', async () => {
     await mirror('panic/');
     await button('Panic').click();
     await page.locator('#panic-reason').fill('smoke');

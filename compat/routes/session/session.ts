@@ -131,7 +131,7 @@ function listRoute({ query, caller }: ApiRequest): RouteResult {
   return { ...all, scope: { kind: 'sessions' } };
 }
 
-/** `find` answers sessions in the order of their ids. */
+/** `find` returns sessions in the order of their ids. */
 function read(
   caller: Caller,
   key: string,

@@ -58,7 +58,7 @@ test('an answer is compressed once for all clients that ask at the same moment',
   expect(mostOf(rounds)).toBeLessThanOrEqual(30);
 });
 
-test("many clients get the source's answer some in each round", async () => {
+test("many clients get Consul's answer some in each round", async () => {
   const rounds = await roundsOf((recorder) => {
     const res = Object.assign(new ServerResponse(plain), { end: (chunk: Buffer) => recorder.end(chunk) });
     writeProxied(res, { status: 200, headers: [], body });

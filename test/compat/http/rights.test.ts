@@ -11,7 +11,7 @@ import { failure } from '../../../compat/wire/http.ts';
 import { until } from '../../support/until.ts';
 import { HttpFixture, type Response } from './http-fixture.ts';
 
-/** What each token may do. A test changes it as an operator does at the source. */
+/** What each token may do. A test changes it as an operator does at Consul. */
 const tokens = new Map<string, Resolution>();
 const unknown: Resolution = { kind: 'refused', message: 'ACL not found' };
 const access: AccessControl = {

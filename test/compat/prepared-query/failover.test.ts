@@ -66,7 +66,7 @@ test('a datacenter that has nothing or fails hands on at once', async () => {
   expect(clock.waiting).toBe(0);
 });
 
-test('a silent datacenter does not hold up the answer of the next one', async () => {
+test('a silent datacenter does not delay the answer of the next one', async () => {
   const clock = new ManualClock();
   const asked: string[] = [];
   const answer = askInOrder(

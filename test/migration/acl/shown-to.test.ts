@@ -82,7 +82,7 @@ test.each([
   expect(whole).toBe(JSON.stringify(body));
 });
 
-test('keys are overwritten at the source only by order of somebody who may write them there', () => {
+test('keys are overwritten at Consul only by order of somebody who may write them there', () => {
   expect(lacksForKeys(operatorWith('key_prefix "app/" { policy = "write" }'), ['app/a'])).toBeUndefined();
   expect(lacksForKeys(ofApp, ['app/a'])).toMatch(/^Permission denied: .*'key:write' on "app\/a"$/);
 });

@@ -68,7 +68,7 @@ test('a gateway that has just joined opens nothing while it has not heard of the
   expect(await resolved(silent, { known: false })).toBe('unavailable');
 });
 
-test('a wrong address of the source is reported as that', async () => {
+test('a wrong address of Consul is reported as that', async () => {
   const access = new SourceAccess({
     gateway: new LiveGateway(),
     phases: new FakePhases(...inPhase('passthrough')),
@@ -90,7 +90,7 @@ test('a fleet without a migration is open', async () => {
   expect(await resolved(denying, {})).toBe('open');
 });
 
-test('the source is enforced after the last step, too, unless an older version ended the migration', async () => {
+test('Consul is enforced after the last step, too, unless an older version ended the migration', async () => {
   expect(await resolved(denying, { rules: inPhase('final'), acl: { acl: 'deny' } })).toBe('refused');
   expect(await resolved(undefined, { rules: inPhase('final'), acl: { acl: 'deny' } })).toBe('unavailable');
   expect(await resolved(undefined, { rules: inPhase('final') })).toBe('open');

@@ -99,7 +99,7 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
     expect(resolution.kind === 'caller' && resolution.caller.rights.allows('key', 'open', 'read')).toBe(true);
   });
 
-  test('a token that the source does not know is refused', async () => {
+  test('a token that Consul does not know is refused', async () => {
     expect(await rightsWith(reader, '5b3d5e1c-0000-4000-8000-00000000cccc')).toEqual({
       kind: 'refused',
       message: 'ACL not found',

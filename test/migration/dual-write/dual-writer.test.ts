@@ -32,7 +32,7 @@ const open = (): readonly string[] =>
   [...migrating.gateway.view.range(Kind.openDualWrite, '', undefined)].flatMap(({ key, value }) =>
     value === null ? [] : [key],
   );
-/** Writes, and waits until what the source took is stored here too. */
+/** Writes, and waits until what Consul took is stored here too. */
 const putStored = async (key: string, body: string): ReturnType<typeof put> => {
   const answer = await put(key, body);
   await migrating.settled();
@@ -52,7 +52,7 @@ const holdStoring = (): (() => void) => {
   return go;
 };
 
-test('in local-reads a write is stored here, under the index that the source gave it', async () => {
+test('in local-reads a write is stored here, under the index that Consul gave it', async () => {
   phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
   const answer = await putStored('app/a', 'one');
   expect([answer.status, answer.text]).toEqual([200, 'true']);
@@ -73,7 +73,7 @@ test('in dual a client is answered before its write is stored here', async () =>
   await until(() => open().length === 0);
 });
 
-test('an acknowledged write that is not stored here yet is read at the source after a step to local-reads', async () => {
+test('an acknowledged write that is not stored here yet is read at Consul after a step to local-reads', async () => {
   const go = holdStoring();
   await put('app/a', 'one');
   phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
@@ -103,7 +103,7 @@ test('writers of one key beyond 256 waiting ones are refused, and a renewal and 
   expect((await Promise.all(writes)).filter(({ status }) => status === 429)).toHaveLength(3);
 });
 
-test('in dual an intent goes to disk if the source takes long', async () => {
+test('in dual an intent goes to disk if Consul takes long', async () => {
   let go: (() => void) | undefined;
   source.bend = ({ body }, res) => {
     if (!body.includes('"app/a"')) return undefined;
@@ -133,7 +133,7 @@ test('a write whose answer is lost fails as at Consul, and its key is repaired',
   expect(count('dual.unknown')).toBe(1);
 });
 
-test('a write that the source answers with 500 is answered with the same text, and its key is repaired', async () => {
+test('a write that Consul answers with 500 is answered with the same text, and its key is repaired', async () => {
   await putStored('app/a', 'before');
   source.bend = ({ method }) => (method === 'PUT' ? { status: 500, body: 'No cluster leader' } : undefined);
   const answer = await putStored('app/a', 'after');
@@ -177,7 +177,7 @@ test('intents that a crash left behind are repaired after the next start', async
   expect(stored('app/gone')).toBeUndefined();
 });
 
-test('a client is answered with success if the source has its write and this gateway cannot store it', async () => {
+test('a client is answered with success if Consul has its write and this gateway cannot store it', async () => {
   migrating.gateway.refuse = ({ kind }) =>
     kind === 'mirror-apply' ? { kind: 'refused', status: 500, message: 'not today' } : undefined;
   const answer = await put('app/a', 'one');
@@ -189,7 +189,7 @@ test('a client is answered with success if the source has its write and this gat
 
 test('an answer from before authority moved away and back is not stored, and the key is read again', async () => {
   source.bend = ({ url, body }) => {
-    // This gateway hears of two steps between the source's answer and storing it.
+    // This gateway hears of two steps between Consul's answer and storing it.
     if (url === '/v1/txn' && body.includes('"app/a"')) phases.set(ruleOf('kv', 'app/', 'dual', { term: 5 }));
     return undefined;
   };
@@ -203,7 +203,7 @@ test('an answer from before authority moved away and back is not stored, and the
   expect([count('dual.not_stored'), count('dual.repaired'), applied]).toEqual([1, 1, ['term 5']]);
 });
 
-test('a write that could not be stored here is read at the source until it is repaired', async () => {
+test('a write that could not be stored here is read at Consul until it is repaired', async () => {
   phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
   migrating.gateway.refuse = ({ kind }) =>
     kind === 'mirror-apply' ? { kind: 'refused', status: 500, message: 'not today' } : undefined;
@@ -212,7 +212,7 @@ test('a write that could not be stored here is read at the source until it is re
   expect((await migrating.http.request('/v1/kv/app/a')).text).toContain('"b25l"');
 });
 
-test('the source refuses a write of a gateway that missed a step, and the client is told why', async () => {
+test('Consul refuses a write of a gateway that missed a step, and the client is told why', async () => {
   await put('app/a', 'one');
   source.set('_gw/term/app/', '4');
   const answer = await put('app/a', 'two');
@@ -307,7 +307,7 @@ test('writes of one key are made one after the other, and beside those of other 
   expect(most).toBe(1);
 });
 
-test('a held write is routed by the new phase when the hold is over', async () => {
+test('a paused write is routed by the new phase when the write pause is over', async () => {
   let release = (): void => {};
   const held = new Promise<void>((resolve) => {
     release = resolve;
@@ -331,7 +331,7 @@ test('a held write is routed by the new phase when the hold is over', async () =
   expect(stored('app/a')).toBe('mine now');
 });
 
-test('a transaction is one transaction at the source, answers as such, and is stored here whole', async () => {
+test('a transaction is one transaction at Consul, answers as such, and is stored here whole', async () => {
   await putStored('app/old', 'x');
   const set = (Key: string, text: string): object => ({
     KV: { Verb: 'set', Key, Value: Buffer.from(text).toString('base64') },
@@ -361,7 +361,7 @@ test('a transaction is one transaction at the source, answers as such, and is st
   expect(stored('app/b')).toBeUndefined();
 });
 
-test('a cas with an index that this gateway showed has the index of the source there', async () => {
+test('a cas with an index that this gateway showed has the index of Consul there', async () => {
   await putStored('app/a', 'one');
   phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
   await migrating.proved();
@@ -452,7 +452,7 @@ test.each([
     return [`a transaction with ${Verb}`, 'PUT', '/v1/txn', JSON.stringify(operations)];
   }),
 ])(
-  'in local-reads %s whose index the source refuses repairs the key, and is not sent again',
+  'in local-reads %s whose index Consul refuses repairs the key, and is not sent again',
   async (_, method, path, body) => {
     phases.set(ruleOf('kv', 'app/', 'local-reads', { term: 3 }));
     await put('app/a', 'old');

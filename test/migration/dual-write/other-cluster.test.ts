@@ -20,7 +20,7 @@ afterEach(async () => {
 const put = (key: string, body: string): ReturnType<typeof migrating.http.request> =>
   migrating.http.request(`/v1/kv/${key}`, { method: 'PUT', body });
 
-test('another cluster that answers at the address of the source gets no write', async () => {
+test('another cluster that answers at the address of Consul gets no write', async () => {
   expect((await put('app/a', 'ours')).text).toBe('true');
   source.serverIds = ['other'];
   source.delete('_gw/term/app/');

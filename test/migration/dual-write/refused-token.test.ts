@@ -6,7 +6,7 @@ import { MigratingGateway } from '../migrating-gateway.ts';
 let source: FakeServer;
 let migrating: MigratingGateway;
 
-// The source refuses the gateways' own token. The client's may write its keys, and may not read the term key.
+// Consul refuses the gateways' own token. The client's may write its keys, and may not read the term key.
 beforeEach(async () => {
   source = await new FakeServer().open();
   source.bend = ({ headers, body }) =>
@@ -38,7 +38,7 @@ const another = (alive: boolean, answer: () => unknown): void => {
     nodeName === 'gateway-b' ? answer() : call(nodeName, topic, body);
 };
 
-test('a client writes what the source lets it write, though the source refuses the gateways’ token', async () => {
+test('a client writes what Consul lets it write, though Consul refuses the gateways’ token', async () => {
   another(true, () => ({ term: 3, isHeld: false }));
   expect(await put()).toEqual([200, 'true']);
   expect(source.text('app/a')).toBe('one');

@@ -46,7 +46,7 @@ test('a write is stored at once when the next one of its key waits for it', asyn
   expect(isStored('app/a')).toBe(true);
 });
 
-test('a write that is not stored yet counts as under way for a hold', async () => {
+test('a write that is not stored yet counts as under way for a write pause', async () => {
   await put('app/a');
   expect(migrating.requests.interceptor.openWrites('kv', 'app/')).toBe(1);
 });

@@ -39,7 +39,7 @@ const until = async (holds: () => boolean): Promise<void> => {
   while (!holds()) await new Promise((resolve) => setTimeout(resolve, 2));
 };
 
-/** Holds back the source's answer about the term key until the answer is called: all writes wait for it. */
+/** Holds back Consul's answer about the term key until the answer is called: all writes wait for it. */
 const holdTermKey = (): ((bend?: typeof source.bend) => void) => {
   let go: (bend: typeof source.bend) => void = () => {};
   source.bend = ({ method, url }, res) => {
@@ -72,7 +72,7 @@ test('writes that come while others are under way share transactions, and each i
   for (const { body } of txns) expect((JSON.parse(body) as unknown[]).length).toBeLessThanOrEqual(64);
 });
 
-test('writes that share a transaction with one that the source denies succeed', async () => {
+test('writes that share a transaction with one that Consul denies succeed', async () => {
   const go = holdTermKey();
   const deny: typeof source.bend = ({ url, body }) => {
     if (url.startsWith('/v1/kv/app/denied')) return { status: 403, body: 'Permission denied' };

@@ -12,7 +12,7 @@ describeRealConsul('a step that is made before the first rules are written', () 
 
   beforeAll(async () => {
     consul = await startRealConsul();
-    // The first rules wait for the source to say who it is.
+    // The first rules wait for Consul to say who it is.
     slow = createServer((asked, answer) => {
       const { url = '', method, headers } = asked;
       if (url.startsWith('/v1/agent/self')) return;
@@ -31,7 +31,7 @@ describeRealConsul('a step that is made before the first rules are written', () 
     await consul?.stop();
   });
 
-  test('leaves all other keys to the source', async () => {
+  test('leaves all other keys to Consul', async () => {
     const gateway = fleet.gateway('g1');
     await gateway.putKey('other/before', '1');
     const step = { prefix: 'app/', phase: 'mirror' };

@@ -21,12 +21,12 @@ test('tombstones are kept from where the copier told the source of deregistratio
   expect(neededFrom('cutover', { catalogTold: 5 * minute })).toBe(4 * minute);
 });
 
-test('all tombstones are kept while nobody knows what the source was told', () => {
+test('all tombstones are kept while nobody knows what Consul was told', () => {
   expect(neededFrom('cutover', undefined)).toBe(0);
   expect(neededFrom('cutover', { catalogTold: 5 * minute }, 'gone')).toBe(0);
 });
 
-test('none are kept for the source outside of a cutover', () => {
+test('none are kept for Consul outside of a cutover', () => {
   expect(neededFrom('local-reads', { catalogTold: 0 })).toBeUndefined();
   expect(neededFrom('final', undefined)).toBeUndefined();
 });

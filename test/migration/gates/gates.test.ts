@@ -152,7 +152,7 @@ describe('the gates of the rollback', () => {
     expect(awaited({ reverse: { ...reverse, lost: true } })).toEqual([]);
   });
 
-  test('to passthrough from a phase in which the source decides is only that of the gateways', () => {
+  test('to passthrough from a phase in which Consul is authoritative is only that of the gateways', () => {
     for (const from of ['mirror', 'dual', 'shadow', 'local-reads'] as const) {
       const facts = { ...allGreen, from, to: 'passthrough' as const };
       expect(gatesOf(facts).map(({ name }) => name)).toEqual(['gateways-act-on-this-step']);

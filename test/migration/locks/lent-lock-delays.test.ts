@@ -5,7 +5,7 @@ import { FakePhases, ruleOf } from '../../support/live-gateway.ts';
 import { FakeServer } from '../fake-consul/server.ts';
 import { MigratingGateway } from '../migrating-gateway.ts';
 
-test('a lock-delay goes on when its key is lent to the source, and then ends', async () => {
+test('a lock-delay goes on when its key is lent to Consul, and then ends', async () => {
   const source = await new FakeServer().open();
   let passedMs = 0;
   const migrating = await new MigratingGateway(source.address, new FakePhases(), {

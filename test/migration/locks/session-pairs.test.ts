@@ -104,7 +104,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(range.mock.calls.filter(([kind]) => kind === Kind.session)).toEqual([]);
   });
 
-  test('a session that ends while a list of the source is under way does not get its twin again', async () => {
+  test('a session that ends while a list of Consul is under way does not get its twin again', async () => {
     const id = await created({});
     const askSource = proxy.ask.bind(proxy);
     jest.spyOn(proxy, 'ask').mockImplementation(async (question) => {
@@ -116,7 +116,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(twin(id)).toBeUndefined();
   });
 
-  test('a session that is made through the gateway is at the source, and at once here under the same id', async () => {
+  test('a session that is made through the gateway is at Consul, and at once here under the same id', async () => {
     const id = await created({ Name: 'job', LockDelay: '3s', TTL: '20s', Behavior: 'delete' });
     expect(twin(id)).toMatchObject({
       name: 'job',
@@ -132,7 +132,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(await source.json<unknown[]>(`/v1/session/info/${id}`)).toHaveLength(0);
   });
 
-  test('a session that is made at the source gets a twin here, which ends with it and frees its lock', async () => {
+  test('a session that is made at Consul gets a twin here, which ends with it and frees its lock', async () => {
     const { ID } = await source.json<{ ID: string }>('/v1/session/create', { LockDelay: '0s', TTL: '60s' });
     await untilTwin(ID, true);
     const mode = { kind: 'acquire', session: ID } as const;
@@ -145,7 +145,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(await gateway.propose(again)).toMatchObject({ kind: 'kv', applied: true });
   });
 
-  test('all sessions of the source have twins before a cutover goes on', async () => {
+  test('all sessions of Consul have twins before a cutover goes on', async () => {
     const ids = await Promise.all(
       [1, 2, 3].map(
         async (n) => (await source.json<{ ID: string }>('/v1/session/create', { Name: `${n}` })).ID,
@@ -155,7 +155,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(ids.map((id) => twin(id)?.paired)).toEqual([true, true, true]);
   });
 
-  test('a lock can be taken here with a session that was just made at the source', async () => {
+  test('a lock can be taken here with a session that was just made at Consul', async () => {
     const { ID } = await source.json<{ ID: string }>('/v1/session/create', {});
     await pairs.adopt(ID);
     expect(twin(ID)).toBeDefined();
@@ -177,7 +177,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     });
   });
 
-  test('a session that was made while the source decided no key lives on here when it decides one again', async () => {
+  test('a session that was made while Consul decided no key lives on here when it decides one again', async () => {
     const id = '11111111-2222-3333-4444-555555555555';
     const about = { id, name: '', node: 'gateway', lockDelayNs: 0, behavior: 'release', ttl: '' } as const;
     await gateway.propose({
@@ -190,7 +190,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect(pairs.intercept(ask('PUT', '/v1/session/create', '{}'))).toBeDefined();
   });
 
-  test('a renewal fails where it does not reach the source, which gives the locks away when the time is over', async () => {
+  test('a renewal fails where it does not reach Consul, which gives the locks away when the time is over', async () => {
     const id = await created({ TTL: '30s' });
     proxy.close();
     expect((await put(`/v1/session/renew/${id}`)).status).toBe(500);

@@ -61,7 +61,7 @@ describeRealConsul('a copy from a real Consul with ACLs', () => {
     await expect(copy(limited, new MemoryTarget())).rejects.toThrow(' -source-id');
   });
 
-  test('keys that the token may read and the source deleted are deleted', async () => {
+  test('keys that the token may read and Consul deleted are deleted', async () => {
     const target = new MemoryTarget();
     const options = { sourceId: 'dc1-acl', tokenGiven: true, prefixes: ['app/'], catalog: false };
     await copy(limited, target, options);

@@ -88,7 +88,7 @@ describe('the guards of a copy', () => {
         source.entries.set('a', { ...entry, value: Buffer.from(`turn ${turn}`) });
       }
     };
-    // The new timeline has what was read. Then the source again has other bytes under the same index.
+    // The new timeline has what was read. Then Consul again has other bytes under the same index.
     expect((await copy(source, target)).timeline).toBe(2);
     expect((await copy(source, target)).timeline).toBe(3);
   });

@@ -92,7 +92,7 @@ describeRealConsul('a copy from a real Consul', () => {
     expect(target.applies).toBe(applies);
   });
 
-  test("the service of the source's servers is not copied, and is named", async () => {
+  test("the service of Consul's servers is not copied, and is named", async () => {
     const target = new MemoryTarget();
     const summary = await copy(readerOf(consul.url), target);
     expect(target.liveKeys('service').filter((key) => key.endsWith('/consul'))).toEqual([]);
@@ -157,7 +157,7 @@ describeRealConsul('a copy from a real Consul', () => {
     }
   });
 
-  test('keys that the source deleted are deleted, but not below other prefixes', async () => {
+  test('keys that Consul deleted are deleted, but not below other prefixes', async () => {
     const { url } = consul;
     await put(url, 'del/a', '1');
     await put(url, 'del/b', '2');

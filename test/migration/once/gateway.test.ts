@@ -116,7 +116,7 @@ describeRealConsul('a real Consul copied into a real gateway, and compared', () 
     expect(await ask(gateway.url, '/v1/kv/app/flags')).toBe(index);
   });
 
-  test('changes and deletes at the source are copied, and nothing else is touched', async () => {
+  test('changes and deletes at Consul are copied, and nothing else is touched', async () => {
     const { url } = consul;
     await put(url, 'app/0/0', 'changed');
     await put(url, 'app/new', 'new');
@@ -142,7 +142,7 @@ describeRealConsul('a real Consul copied into a real gateway, and compared', () 
     expect(after.code).toBe(0);
   });
 
-  test('after a snapshot was restored at the source, the copy has its state in a new timeline', async () => {
+  test('after a snapshot was restored at Consul, the copy has its state in a new timeline', async () => {
     const { url } = consul;
     const snapshot = join(consul.dataDir, 'copy.snap');
     expect((await consul.cli(['snapshot', 'save', snapshot])).code).toBe(0);

@@ -60,13 +60,13 @@ test('a gateway that was told of a panic makes its step, where nobody else did',
   expect(phaseRules(gateway.view)).toMatchObject([{ phase: 'passthrough', step: 2 }]);
 });
 
-test('after a panic writes go to the source, and are not stored here', async () => {
+test('after a panic writes go to Consul, and are not stored here', async () => {
   expect(await put()).toMatchObject({ status: 200, text: 'true' });
   expect(source.text('app/a')).toBe('new');
   expect(migrating.gateway.view.get(Kind.kv, 'app/a')).toBeUndefined();
 });
 
-test('after a panic a gateway that missed a cutover writes nothing at the source', async () => {
+test('after a panic a gateway that missed a cutover writes nothing at Consul', async () => {
   source.set('_gw/term/app/', '2');
   expect(await put()).toMatchObject({ status: 500, text: expect.stringContaining('made a step') });
   const ops = [{ KV: { Verb: 'set', Key: 'app/a', Value: 'eA==' } }];

@@ -117,7 +117,7 @@ describeRealConsul('a plan of a migration', () => {
     proxy.close();
   });
 
-  test('asks for no rights where the source has no ACLs', async () => {
+  test('asks for no rights where Consul has no ACLs', async () => {
     const open = await startRealConsul();
     const proxy = new SourceProxy(new LiveGateway(), sourceSettings(open.url));
     expect(await missingRights(consulOver(proxy), 'catalog', '')).toEqual([]);

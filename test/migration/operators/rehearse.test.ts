@@ -7,8 +7,8 @@ afterAll(async () => {
   for (const each of started.toReversed()) await each.stop();
 });
 
-// The source is a gateway, as in the demo without Consul. Its index follows the clock, so each write passes the fleet's index.
-test("a rehearsal does not abort when the source's index passes the fleet's during the write pause", async () => {
+// A gateway stands in for Consul, as in the demo without Consul. Its index follows the clock, so each write passes the fleet's index.
+test("a rehearsal does not abort when Consul's index passes the fleet's during the write pause", async () => {
   const source = await startGateway();
   started.push(source);
   const gateway = await startGateway({ config: { migration: { source: source.url } } });

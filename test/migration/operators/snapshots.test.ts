@@ -18,7 +18,7 @@ describeRealConsul('at a gateway in front of a Consul', () => {
     await consul?.stop();
   });
 
-  test('grapevine snapshot leaves the source alone', async () => {
+  test('grapevine snapshot leaves Consul alone', async () => {
     const gateway = fleet.gateway('g1');
     const file = join(fleet.place, 'archive');
     expect(await gateway.cli('snapshot', 'save', file)).toMatchObject({ code: 0 });
@@ -27,7 +27,7 @@ describeRealConsul('at a gateway in front of a Consul', () => {
     expect(await (await fetch(`${consul.url}/v1/kv/since?raw`)).text()).toBe('the archive');
   });
 
-  test('Consul’s own request gets an archive that the source restores', async () => {
+  test('Consul’s own request gets an archive that Consul restores', async () => {
     const body = await (await fetch(`${fleet.gateway('g1').agent.url}/v1/snapshot`)).arrayBuffer();
     expect((await fetch(`${consul.url}/v1/snapshot`, { method: 'PUT', body })).status).toBe(200);
   });

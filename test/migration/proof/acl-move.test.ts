@@ -70,7 +70,7 @@ describeRealConsul('the last step of a move, which takes over the access control
   };
 
   test(
-    'is refused while the source decides anything, and then no client notices it, nor the end of the source',
+    'is refused while Consul owns anything, and then no client notices it, nor the end of Consul',
     async () => {
       for (const phase of ['mirror', 'dual', 'shadow', 'local-reads', 'cutover']) await step('kv', phase);
       const early = await takeOver();
@@ -79,7 +79,7 @@ describeRealConsul('the last step of a move, which takes over the access control
         await step('catalog', phase);
       for (const kind of ['kv', 'catalog']) await step(kind, 'final');
       expect(await answersAt('g2')).toEqual(['200 403']);
-      // Until then the lists are the source's, at gateways too.
+      // Until then the lists are Consul's, at gateways too.
       const g2 = fleet.gateway('g2');
       await g2.json('/v1/acl/policy', { Name: 'late', Rules: '' });
       expect((await there.get('/v1/acl/policy/name/late')).status).toBe(200);

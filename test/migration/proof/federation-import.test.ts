@@ -118,7 +118,7 @@ describeRealConsul("the import of a federation's ACLs", () => {
     await untilJoined();
   });
 
-  test('holds a global write at the secondary, and makes it once the import is abandoned', async () => {
+  test('delays a global write at the secondary, and makes it once the import is abandoned', async () => {
     const { id } = await one.gateway.json<{ id: string }>(pausePath, {});
     const held = two.gateway.json('/v1/acl/policy', { Name: 'held' });
     for (let n = 0; n < 5; n++) await two.gateway.json('/v1/acl/token', { Local: true });

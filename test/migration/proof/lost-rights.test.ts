@@ -71,7 +71,7 @@ async function loseRights(): Promise<readonly string[]> {
           problems.push(`${gateway.name} ${when}: ${count} of ${hiddenCount} keys are left`);
       }
     };
-    /** Resolves once gateways have a new write: then they have seen the source's lists since the call. */
+    /** Resolves once gateways have a new write: then they have seen Consul's lists since the call. */
     const pass = async (value: string): Promise<void> => {
       await source.putKey('app/open/0', value);
       for (const gateway of running.gateways)

@@ -5,7 +5,7 @@ import { gatewayCommand, startGateway } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { until } from '../../support/until.ts';
 
-describeRealConsul('an entry that Consul refuses is named, and holds up nothing else', () => {
+describeRealConsul('an entry that Consul refuses is named, and delays nothing else', () => {
   let processes: readonly AgentProcess[] = [];
   let consul: FleetClient;
   let gateway: FleetClient;

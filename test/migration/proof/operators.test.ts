@@ -220,7 +220,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
   );
 
   test(
-    'are told that another cluster answers at the source’s address, and neither side deletes anything',
+    'are told that another cluster answers at Consul’s address, and neither side deletes anything',
     async () => {
       const foreign = new FleetClient(other.first.agent.url);
       const [{ id: ours }, { id: theirs }] = await Promise.all(

@@ -14,7 +14,7 @@ const pollMs = 10_000;
 const comesMsMax = 60_000;
 
 /**
- * Deletes keys at the source while one fleet is stopped and another is cut off, and waits until Consul has reaped the
+ * Deletes keys at Consul while one fleet is stopped and another is cut off, and waits until Consul has reaped the
  * tombstones. Once the gateways are back exactly those keys must disappear. Takes about seventeen minutes. Answers what is wrong.
  */
 export async function outlastTombstones(log: (text: string) => void): Promise<readonly string[]> {

@@ -39,7 +39,7 @@ async function ask(
   return { status: response.status, text: await response.text() };
 }
 
-/** What an answer shows of the clients' own keys and entries. The migration keeps keys at the source that gateways do not list. */
+/** What an answer shows of the clients' own keys and entries. The migration keeps keys at Consul that gateways do not list. */
 function shownOf(path: string, { status, text }: Answer): unknown {
   const [found, names] = gist(status, text) as readonly [number, unknown];
   // After the cutover a session is on the node of the gateway that keeps it.
@@ -171,7 +171,7 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
       for (const token of [own, '']) {
         const compare = async ([method, path, body]: (typeof requests)[number]): Promise<void> => {
           // A gateway without a source answers only what is decided or read here.
-          // The source answers about sessions until everything is decided here.
+          // Consul answers about sessions until everything is decided here.
           const isReadHere =
             method === 'GET' &&
             !path.startsWith('/v1/session/') &&
@@ -189,7 +189,7 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
       }
       const shown = await namesAt(consul.ports.dns);
       for (const { agent } of readerOf(phase) === 'here' ? [first, second] : [first]) {
-        // What the source said of a name counts for a second.
+        // What Consul said of a name counts for a second.
         const endMs = Date.now() + 3000;
         let here = await namesAt(agent.ports.dns);
         while (here.join() !== shown.join() && Date.now() < endMs) here = await namesAt(agent.ports.dns);

@@ -326,7 +326,7 @@ describeRealConsul('a command that says yes harms no client', () => {
     expect(found?.detail).not.toMatch(/\/v1\/(catalog|status|health\/state)/);
   });
 
-  test('a pause of the ACLs holds writes also after a restart, refuses a rollback, and no import follows its end', async () => {
+  test('a pause of the ACLs delays writes also after a restart, refuses a rollback, and no import follows its end', async () => {
     const { id } = await g1.json<{ id: string }>(`${base}/acl-pause`, {});
     const takeOver = (part: object): Promise<string> =>
       g1.put('/v1/grapevine/acl/take-over', JSON.stringify(part)).then(({ text }) => text);

@@ -23,7 +23,7 @@ beforeEach(() => {
 afterEach(() => all.stop());
 
 describe('the replication', () => {
-  test('deletes nothing while the source is in trouble, names the trouble, and goes on after it', async () => {
+  test('deletes nothing while Consul is in trouble, names the trouble, and goes on after it', async () => {
     const fixture = await mirrored({ a: '1' }, { limits: { sourceLatencyMsMax: hourMs } });
     source.failing = 'fake: 500 No cluster leader';
     source.wake();
@@ -176,7 +176,7 @@ describe('a replication that is killed', () => {
 });
 
 describe('the state of the replication', () => {
-  test('has an index of the source up to which everything was compared', async () => {
+  test('has an index of Consul up to which everything was compared', async () => {
     const fixture = await mirrored({ a: '1' }, { limits: { waitMs: 30 } });
     source.set('a', '2');
     const { index } = source;

@@ -191,7 +191,7 @@ describeRealConsul('the replication of a real Consul', () => {
     for (const name of ['web-2', 'Gateway']) await deregister(url, { Node: name });
   });
 
-  test('finds under a hold what was written, deleted and restored since the comparison before it', async () => {
+  test('finds under a write pause what was written, deleted and restored since the comparison before it', async () => {
     await fill('app/', 100);
     // One leaf waits for changes. The others are read only for a comparison.
     const fixture = start(new Disk(), { limits: { leafNamesMax: 10 } });

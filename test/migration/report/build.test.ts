@@ -187,7 +187,7 @@ describe('a report built from evidence', () => {
     expect(lines.map((line) => JSON.parse(line) as unknown)).toEqual(report.samples);
   });
 
-  test('shows no target for a key that only the source has, and can be read again', () => {
+  test('shows no target for a key that only Consul has, and can be read again', () => {
     const evidence = syntheticEvidence({ persistent: 1e-3 });
     const parts = evidence.parts.map((part) => ({
       ...part,

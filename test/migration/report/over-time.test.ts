@@ -37,7 +37,7 @@ test('a time in which gateways listened and no client read is no gap in comparin
   expect(windowOf([[24, { compared: 1 }], ...listened])).toBe(24 * hourMs);
 });
 
-test('a time in which no gateway listened, or the source did not answer, is one', () => {
+test('a time in which no gateway listened, or Consul did not answer, is one', () => {
   expect(
     windowOf([
       [24, { compared: 1 }],

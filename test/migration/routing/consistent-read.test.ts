@@ -35,12 +35,12 @@ test('a gateway that missed a cutover refuses a consistent read', async () => {
   expect(await read()).toMatchObject({ status: 500, text: expect.stringContaining('made a step') });
 });
 
-test('a consistent read under the hold of a cutover is answered here once the step is made', async () => {
+test('a consistent read under the write pause of a cutover is answered here once the step is made', async () => {
   holdUntil(() => migrating.phases.set(ruleOf('kv', 'app/', 'cutover', { term: 2, step: 2 })));
   expect((await read()).status).toBe(404);
 });
 
-test('a consistent read under the hold of a cutover is answered by the source if that is called off', async () => {
+test('a consistent read under the write pause of a cutover is answered by Consul if that is called off', async () => {
   holdUntil(() => source.set('_gw/term/app/', '1'));
   expect((await read()).status).toBe(200);
 });
@@ -55,7 +55,7 @@ describe('a consistent transaction that only reads', () => {
   const txn = () => migrating.http.request('/v1/txn?consistent', { method: 'PUT', body });
 
   test.each(['succeeds', 'fails'])(
-    'is refused by a gateway that missed a cutover, where it %s at the source',
+    'is refused by a gateway that missed a cutover, where it %s at Consul',
     async (how) => {
       if (how === 'fails')
         source.bend = ({ url }) => (url.includes('txn') ? { status: 409, body: '{}' } : undefined);
@@ -94,7 +94,7 @@ describe('a consistent list over both sides', () => {
     });
   });
 
-  test('shows nothing of the source once the step is made', async () => {
+  test('shows nothing of Consul once the step is made', async () => {
     holdUntil(() => migrating.phases.set(ruleOf('kv', 'app/', 'cutover', { term: 2, step: 2 }), moved));
     expect((await list()).status).toBe(404);
   });
@@ -137,9 +137,9 @@ test.each([
   ['kv', 'app/', '/v1/kv/app/a'],
   ['catalog', '', '/v1/catalog/nodes'],
 ] as const)(
-  'a consistent query of %s that waits at the source asks the owners after a cutover',
+  'a consistent query of %s that waits at Consul asks the owners after a cutover',
   async (of, prefix, path) => {
-    // A query waits only for an index that the source has shown.
+    // A query waits only for an index that Consul has shown.
     await read();
     migrating.phases.set(ruleOf(of, prefix, 'local-reads', { term: 1 }));
     Object.assign(migrating.http.fleet, { confirm: () => Promise.resolve(unconfirmed) });

@@ -42,14 +42,14 @@ test.each(['Gateway', 'grapevine-gateway'])(
   },
 );
 
-test('a service that the gateway does not have belongs to an agent of the source with the same name', async () => {
+test('a service that the gateway does not have belongs to an agent of Consul with the same name', async () => {
   await retag('gateway', 'other');
   expect(nodesAtSource()).toEqual(['gateway']);
   expect(getService(migrating.gateway.view, 'gateway', 'other')).toBeUndefined();
 });
 
 test.each(['catalog/node', 'catalog/node-services', 'health/node', 'internal/ui/node'])(
-  "/v1/%s shows the gateway's node under its own name, which the source does not know",
+  "/v1/%s shows the gateway's node under its own name, which Consul does not know",
   async (endpoint) => {
     expect((await migrating.http.request(`/v1/${endpoint}/Gateway`)).text).toContain('"Node":"gateway"');
     expect(source.seen).toEqual([]);
@@ -71,7 +71,7 @@ test.each([
   expect(source.seen).toHaveLength(1);
 });
 
-test("a transaction changes the gateway's own service, and is refused if it also needs the source", async () => {
+test("a transaction changes the gateway's own service, and is refused if it also needs Consul", async () => {
   const retagging = (tag: string) => ({
     Service: { Verb: 'set', Node: 'gateway', Service: { ID: 's', Service: 's', Tags: [tag] } },
   });
@@ -93,12 +93,12 @@ test.each<[string, (node: string) => object]>([
   );
 });
 
-test("a prepared query near the agent names the gateway's node at the source", async () => {
+test("a prepared query near the agent names the gateway's node at Consul", async () => {
   await migrating.http.request('/v1/query/q/execute?near=_agent&limit=1');
   expect(JSON.stringify(source.seen)).toContain('limit=1&near=grapevine-gateway');
 });
 
-test("the source's result of such a query has the gateway's own instance first", async () => {
+test("Consul's result of such a query has the gateway's own instance first", async () => {
   const result = (...nodes: readonly string[]) => ({
     Service: 's',
     Nodes: nodes.map((Node) => ({ Node: { Node } })),

@@ -110,7 +110,7 @@ test.each([
   expect(await namesHere(gateway.view, 't/')).toHaveLength(keys.length - 64);
 });
 
-test('a list that waited at the source is answered here in pieces', async () => {
+test('a list that waited at Consul is answered here in pieces', async () => {
   const gateway = new LiveGateway();
   const state = filled(() => 'x', gateway.state);
   const { body } = state.evaluate(kvRoutes, '/v1/kv/t/?recurse');

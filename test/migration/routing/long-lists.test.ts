@@ -65,14 +65,14 @@ test.each([
 
 const withoutEnd = JSON.stringify(keys.map((Key) => ({ Key, Value: 'x'.repeat(1000) }))).slice(0, -1);
 
-test('an answer of the source that is no list is forwarded as it came', async () => {
+test('an answer of Consul that is no list is forwarded as it came', async () => {
   const { untilEmpty } = storeWith(1_500_000);
   source.bend = () => ({ status: 200, body: withoutEnd });
   expect((await migrating.http.request(all)).text === withoutEnd).toBe(true);
   await untilEmpty();
 });
 
-test('a list whose connection to the source breaks is an error, not a shorter list', async () => {
+test('a list whose connection to Consul breaks is an error, not a shorter list', async () => {
   const { untilEmpty } = storeWith(400_000);
   source.bend = (_, res, socket) => {
     res.write(withoutEnd, () => socket.end());
@@ -83,7 +83,7 @@ test('a list whose connection to the source breaks is an error, not a shorter li
   await untilEmpty();
 });
 
-test('a list that the source answers alone is read only as fast as the client reads it', async () => {
+test('a list that Consul answers alone is read only as fast as the client reads it', async () => {
   let sentMib = 0;
   function* body(): Generator<Buffer> {
     for (; sentMib < 512; sentMib++) yield Buffer.alloc(1024 * 1024);

@@ -85,7 +85,7 @@ test('Consul serves default reads and owns writes up to local-reads, where the c
   expect(source.text('cut/a')).toBe('there');
 });
 
-test('a list that needs the source for keys in local-reads has those after a cutover from here', async () => {
+test('a list that needs Consul for keys in local-reads has those after a cutover from here', async () => {
   phases.set(ruleOf('kv', 'app/', 'local-reads'), ruleOf('kv', 'app/cut/', 'final'));
   for (const key of ['app/new', 'app/cut/deleted']) source.set(key, 'there');
   await ask('/v1/kv/app/cut/written', 'PUT', 'here');
@@ -106,7 +106,7 @@ test('no archive of one side is given for the datacenter while each side decides
   expect(source.seen.filter(({ url }) => url.startsWith('/v1/snapshot'))).toEqual([]);
 });
 
-test('in local-reads a locked key, and a list that has it, are read at the source', async () => {
+test('in local-reads a locked key, and a list that has it, are read at Consul', async () => {
   source.set('local/lock', 'there');
   mirror('local/lock', 'here', 5, 'some-session');
   await migrating.requests.stop();
@@ -126,7 +126,7 @@ test('a list over both sides has each key from the side that owns it, in order',
   expect(JSON.parse((await ask('/v1/kv/?keys&separator=/')).text)).toEqual(['a', 'cut/', 'local/', 'z']);
 });
 
-test('parts of lists and streams are refused while the source decides any of the keys', async () => {
+test('parts of lists and streams are refused while Consul is authoritative any of the keys', async () => {
   await ask('/v1/kv/cut/b', 'PUT', 'here');
   for (const prefix of ['', 'shadow/', 'local/']) {
     for (const query of ['keys&limit=1', 'recurse&after=a', 'recurse&stream']) {
@@ -176,7 +176,7 @@ test('a transaction over keys of both sides is refused, and names a key of each'
   expect((await ask('/v1/kv/?recurse', 'DELETE')).status).toBe(409);
 });
 
-test('a query that waits at the source is answered here when its rule is cut over', async () => {
+test('a query that waits at Consul is answered here when its rule is cut over', async () => {
   source.set('shadow/a', 'there');
   mirror('shadow/a', 'here', 11);
   const first = await ask('/v1/kv/shadow/a');
@@ -188,7 +188,7 @@ test('a query that waits at the source is answered here when its rule is cut ove
   expect(moved.index).toBeGreaterThan(first.index);
 });
 
-test('a consistent query waits at the source in local-reads, whatever other rules do', async () => {
+test('a consistent query waits at Consul in local-reads, whatever other rules do', async () => {
   source.set('local/a', 'there');
   mirror('local/a', 'here', 5);
   const { index } = await ask('/v1/kv/local/a?consistent');
@@ -199,7 +199,7 @@ test('a consistent query waits at the source in local-reads, whatever other rule
   expect(valueOf((await waiting).text)).toBe('newer');
 });
 
-test('the source answers for the catalog up to shadow, and takes registrations up to local-reads', async () => {
+test('Consul answers for the catalog up to shadow, and takes registrations up to local-reads', async () => {
   source.bend = ({ url }) => ({ status: 200, body: `source ${url}` });
   const isPassed = async (path: string, method = 'GET', body?: string): Promise<boolean> =>
     (await ask(path, method, body)).text.startsWith('source');
@@ -226,7 +226,7 @@ test('the source answers for the catalog up to shadow, and takes registrations u
   expect(await isPassed('/v1/catalog/nodes')).toBe(false);
 });
 
-test('what no rule is about is passed to the source while it decides any key, except for the agent', async () => {
+test('what no rule is about is passed to Consul while it decides any key, except for the agent', async () => {
   source.bend = ({ url }) => ({ status: 200, body: `source ${url}` });
   for (const path of ['/v1/session/list', '/v1/catalog/nodes', '/v1/health/state/any', '/v1/status/leader']) {
     expect((await ask(path)).text).toBe(`source ${path}`);
@@ -238,13 +238,13 @@ test('what no rule is about is passed to the source while it decides any key, ex
   expect((await ask('/v1/catalog/nodes')).text).toBe('source /v1/catalog/nodes');
 });
 
-test('a request for another datacenter is passed to the source', async () => {
+test('a request for another datacenter is passed to Consul', async () => {
   source.bend = () => ({ status: 500, body: 'No path to datacenter' });
   await ask('/v1/kv/cut/a?dc=elsewhere');
   expect(source.seen.at(-1)?.url).toBe('/v1/kv/cut/a?dc=elsewhere');
 });
 
-test('a gateway without a source refuses requests that the source would answer', async () => {
+test('a gateway without a source refuses requests that Consul would answer', async () => {
   const sourceless = await new MigratingGateway(undefined, phases).open();
   const asked = async (path: string, method = 'GET'): Promise<unknown> => {
     const { status, text } = await sourceless.http.request(path, { method });

@@ -58,7 +58,7 @@ describeRealConsul('prepared queries of a gateway that migrates from a real Cons
     expect([await here(), await atSource()]).toEqual([both, both]);
   });
 
-  test('are the source’s until its rule says otherwise, and keep their ids over all phases', async () => {
+  test('are Consul’s until its rule says otherwise, and keep their ids over all phases', async () => {
     const first = await create('first');
     expect([await here(), await atSource()]).toEqual([[], [`${first} first web`]]);
     expect(JSON.parse(await order('GET', '/v1/query/first/execute'))).toMatchObject({ Service: 'web' });

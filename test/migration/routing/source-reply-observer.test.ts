@@ -4,7 +4,7 @@ import { SourceReplyObserver } from '../../../migration/routing/source-reply-obs
 import { FakePhases, LiveGateway, partContext, ruleOf, sourceSettings } from '../../support/live-gateway.ts';
 import { apiRequest } from '../../support/state.ts';
 
-test('a read that the source answered is reported with its index and type, unless nobody wants it', async () => {
+test('a read that Consul answered is reported with its index and type, unless nobody wants it', async () => {
   const rule = ruleOf('kv', '', 'shadow');
   const context = partContext(new LiveGateway(), new FakePhases(rule), sourceSettings('source:8500'));
   const told: ObservedRead[] = [];

@@ -124,7 +124,7 @@ describeRealConsul('a prefix of a live Consul', () => {
   }, testMsMax);
 
   test(
-    'is answered by the source through every gateway as soon as they serve',
+    'is answered by Consul through every gateway as soon as they serve',
     async () => {
       for (const gateway of fleet.gateways) {
         expect((await gateway.key('other/key'))?.value).toBe('stays');
@@ -208,7 +208,7 @@ describeRealConsul('a prefix of a live Consul', () => {
       const counted = writers.count;
       await until('writes go on', () => Promise.resolve(writers.count > counted + 50));
 
-      // What is written here gets to the source.
+      // What is written here gets to Consul.
       await until('the source follows', async () => {
         const [theirs, ours] = [await source.key('app/writer0/1'), await g1.key('app/writer0/1')];
         return theirs !== undefined && theirs.value === ours?.value;

@@ -47,7 +47,7 @@ describe('a move of authority', () => {
     expect(moved).toBeGreaterThan(200);
   });
 
-  test('ends its hold by itself, and writes go on', async () => {
+  test('ends its write pause by itself, and writes go on', async () => {
     await fc.assert(
       fc.asyncProperty(runs, async (run) => {
         const fleet = fleetOf(run);
@@ -71,7 +71,7 @@ describe('a move of authority', () => {
     }
   });
 
-  test('is called off if it takes longer than the hold', async () => {
+  test('is called off if it takes longer than the write pause', async () => {
     const fleet = fleetOf({ ...quick, slowMs: 30_000 });
     const outcome = await move(fleet);
     expect(outcome).toMatchObject({ kind: 'called-off' });

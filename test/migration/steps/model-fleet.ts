@@ -86,7 +86,7 @@ export class FleetModel {
   readonly acknowledged = new Map<string, number | null>();
   /** How many writes were acknowledged. */
   written = 0;
-  /** Writes that were refused, because the source has another term than the gateway. */
+  /** Writes that were refused, because Consul has another term than the gateway. */
   refused = 0;
   /** The value of the term key. */
   sourceTerm = 1;
@@ -149,7 +149,7 @@ export class FleetModel {
         return;
       }
       this.#writeAtSource(key, value);
-      // The gateway logs what the source took, under the source's index. Now and then it crashes before.
+      // The gateway logs what Consul took, under Consul's index. Now and then it crashes before.
       if (!this.#isSettled && this.#options.chance() < this.#options.restarts) this.#restart(gateway);
       else this.#append(gateway, { key, value, stamp: this.#sourceIndex, term: gateway.term });
     }
@@ -246,7 +246,7 @@ export class FleetModel {
     };
   }
 
-  /** Logs what differs from the source; a key that is absent on both sides leaves no trace. */
+  /** Logs what differs from Consul; a key that is absent on both sides leaves no trace. */
   #compare(copier: ModelGateway): { entries: number; changed: number; head: LogPosition } {
     let changed = 0;
     const { term } = copier;

@@ -1,7 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { writePauseMsOf, stepRequest } from '../../../migration/steps/step-request.ts';
 
-test('an order may set how long its step holds writes, within what gateways accept', () => {
+test('an order may set how long its step delays writes, within what gateways accept', () => {
   const order = { prefix: 'app/', phase: 'cutover' };
   expect(stepRequest.parse({ ...order, hold: '10s' }).hold).toBe('10s');
   expect(writePauseMsOf('1.5s')).toBe(1500);

@@ -10,7 +10,7 @@ import type { Rng } from './rng.ts';
 
 const thinkMs = 150;
 const patienceMs = 15_000;
-/** The source's clock runs ahead by a millisecond for each write of a burst. */
+/** Consul's clock runs ahead by a millisecond for each write of a burst. */
 const clockSlackMs = 100;
 
 interface Session {

@@ -29,8 +29,8 @@ const operatorPatienceMs = 5000;
 const writePauseMsMax = 2000;
 
 /**
- * A live migration of some prefixes from a source Consul, with the gateways' real code: an operator walks them through the
- * phases, to cutovers and back, while clients write through all gateways and others past them, links to the source are cut, and
+ * A live migration of some prefixes from Consul, with the gateways' real code: an operator walks them through the
+ * phases, to cutovers and back, while clients write through all gateways and others past them, links to Consul are cut, and
  * late relays of old values arrive.
  */
 export class Migration {
@@ -360,7 +360,7 @@ export class Migration {
     const before = this.ruleOf(witness, prefix);
     this.#fleet.queue.after(rng.range(0, lateMsMax), () => {
       const gateway = rng.pick(this.#fleet.gateways);
-      // A relay from before a cutover that comes after the rollback counts again, and shows until the source is compared.
+      // A relay from before a cutover that comes after the rollback counts again, and shows until Consul is compared.
       // A real one would have to be delayed across both steps.
       const rule = this.ruleOf(gateway, prefix);
       if (!gateway.isUp || rule === undefined) return;

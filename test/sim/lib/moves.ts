@@ -17,7 +17,7 @@ export interface StageBegun {
 export class Moves {
   readonly #fleet: Fleet;
   readonly #rng: Rng;
-  /** By prefix: the source's index when the last comparison began. */
+  /** By prefix: Consul's index when the last comparison began. */
   readonly #comparedAt = new Map<string, number>();
 
   constructor(fleet: Fleet, rng: Rng) {
@@ -57,7 +57,7 @@ export class Moves {
     }
   }
 
-  /** A brief key that was deleted at the source before the comparison must not be here. */
+  /** A brief key that was deleted at Consul before the comparison must not be here. */
   #check(coordinator: SimGateway, prefix: string): void {
     const { migration, observer, excuses } = this.#fleet;
     if (excuses.covers(prefix)) return;
@@ -68,7 +68,7 @@ export class Moves {
   }
 
   /**
-   * Writes a new key through a gateway, and deletes it past that at once, so the copier may never see it at the source. The
+   * Writes a new key through a gateway, and deletes it past that at once, so the copier may never see it at Consul. The
    * gateway's log entry comes late.
    */
   #writeBriefly(gateway: SimGateway, prefix: string): void {
@@ -81,7 +81,7 @@ export class Moves {
       ?.request('PUT', `/v1/kv/${key}`, 'brief', () => migration.source.put(key, null));
   }
 
-  /** Lets a write be on its way to the source for a part of the hold. */
+  /** Lets a write be on its way to Consul for a part of the hold. */
   #stallWrite(gateway: SimGateway, prefix: string): void {
     const { migration } = this.#fleet;
     migration.links.cut(gateway, this.#rng.range(0, 500));

@@ -54,7 +54,7 @@ export class RelayRules {
   }
 }
 
-/** Checks that what a gateway has as the source's word is what the source had at that index. */
+/** Checks that what a gateway has as the source's word is what Consul had at that index. */
 export function relayProblem({ migration }: Fleet, gateway: SimGateway, row: Row): string | undefined {
   if (row.kind !== Kind.kv || migration.prefixOf(row.key) === undefined) return undefined;
   if (
@@ -63,7 +63,7 @@ export function relayProblem({ migration }: Fleet, gateway: SimGateway, row: Row
     )
   )
     return undefined;
-  // The owner restates a register with a conflict under this stamp, below all that the source says.
+  // The owner restates a register with a conflict under this stamp, below all that Consul says.
   if (row.stamp === 0) return undefined;
   const { source } = migration;
   const said = source.textAt(row.key, row.stamp) ?? null;

@@ -14,7 +14,7 @@ import type { EventQueue } from './event-queue.ts';
 import type { Command } from '../../../src/state/command.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 
-/** A version of a key at the source; null for a deletion. */
+/** A version of a key at Consul; null for a deletion. */
 interface Version {
   readonly index: number;
   readonly text: string | null;
@@ -41,7 +41,7 @@ const serverIds = {
 const firstIndex = 1000;
 
 /**
- * The source Consul of a simulated migration: one server, whose state follows Consul's rules as this project's own routes do,
+ * The Consul of a simulated migration: one server, whose state follows Consul's rules as this project's own routes do,
  * which are compared with a real Consul elsewhere. Its indexes are small numbers. It keeps every version of each key.
  */
 export class SimSource {

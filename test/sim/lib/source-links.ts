@@ -8,7 +8,7 @@ import type { Rng } from './rng.ts';
 import type { SimSource, SourceReply } from './sim-source.ts';
 import type { Life } from './virtual-time.ts';
 
-/** Sends a request to the source, and calls `reply` with its answer. Answers how to give the request up. */
+/** Sends a request to Consul, and calls `reply` with its answer. Answers how to give the request up. */
 export type AskSource = (
   gateway: string,
   request: {
@@ -33,19 +33,19 @@ export interface SourceLinksOptions {
 const oneWayMs = 3;
 const domain = '.source';
 
-/** The address under which a gateway reaches the source: each has a link of its own. */
+/** The address under which a gateway reaches Consul: each has a link of its own. */
 export function sourceAddress({ name }: SimGateway): string {
   return `http://${name}${domain}:8500`;
 }
 
 /**
- * The network between the gateways and the source. What is sent while a link is cut arrives once it is healed, as with TCP, unless
+ * The network between the gateways and Consul. What is sent while a link is cut arrives once it is healed, as with TCP, unless
  * the gateway has given the request up by then.
  */
 export class SourceLinks {
   /** Is called when a gateway sends a request. */
   onRequest: (gateway: string, request: string) => void = () => {};
-  /** A proxy before the source: it may respond in its place, or hold the request for so many milliseconds. */
+  /** A proxy before Consul: it may respond in its place, or hold the request for so many milliseconds. */
   proxy: (gateway: string, request: string) => SourceReply | number | undefined = () => undefined;
   /** Clients may not use the gateways' keys at Consul, as with most real tokens. */
   hasOrdinaryTokens = false;

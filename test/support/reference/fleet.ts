@@ -152,7 +152,7 @@ export class ReferenceFleet {
     return [...(this.#options.program?.() ?? grapevine.program()), 'swap', '-config-dir=.', ...gateways];
   }
 
-  /** Replaces Consul's agent on a host of the source with a light agent. */
+  /** Replaces Consul's agent on one of its hosts with a light agent. */
   swap(host: Machine, ...flags: readonly string[]): Promise<void> {
     const isLight = (): Promise<boolean> => grapevine.isHealthy(host, AbortSignal.timeout(5000));
     return host.start([...this.swapCommand(host), ...flags], isLight);

@@ -35,7 +35,7 @@ export class SqliteSliced {
     return this.#stage === 'ended';
   }
 
-  /** Runs `work` unless the thread is behind. `work` answers whether all is written. */
+  /** Runs `work` unless the thread is behind. `work` returns whether all is written. */
   slice(work: () => boolean): void {
     const { thread } = this.#connections;
     if (this.#stage === 'starting' && !this.#begin()) return;

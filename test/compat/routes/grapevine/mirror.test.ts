@@ -103,7 +103,7 @@ describe('the mirror API', () => {
     ]);
   });
 
-  test('mirrored catalog entries are served, and have the digest that the source computes', async () => {
+  test('mirrored catalog entries are served, and have the digest that Consul computes', async () => {
     const check = {
       Kind: 'check',
       Key: 'Web-1/alive',
@@ -243,7 +243,7 @@ describe('refusals of the mirror API', () => {
   });
 });
 
-test('a page of what is held is whole or refused: a copy would take what is missing for absent', async () => {
+test('a page of what is stored is whole or refused: a copy would take what is missing for absent', async () => {
   await apply([kv('app/a'), kv('secret/b')]);
   const rules = parseRules('operator = "read" key_prefix "app/" { policy = "read" }');
   if (!rules.ok) throw new Error(rules.error);
@@ -255,7 +255,7 @@ test('a page of what is held is whole or refused: a copy would take what is miss
 });
 
 test.each(['kv', 'node'])(
-  'a long page of what is held of kind %s is made in many turns, in the order of bytes',
+  'a long page of what is stored of kind %s is made in many turns, in the order of bytes',
   async (kind) => {
     let turns = 0;
     const scheduler = countingScheduler(32, () => (turns += 1));

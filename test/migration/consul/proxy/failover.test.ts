@@ -73,7 +73,7 @@ test('a read over a cut link is answered by another address, and so are later re
   expect(migrating.gateway.base.complaints).toHaveLength(1);
 });
 
-test('a write that the source may have seen goes to no other address, and is answered once the link is healed', async () => {
+test('a write that Consul may have seen goes to no other address, and is answered once the link is healed', async () => {
   await where();
   gates[0]?.cut();
   const writing = put('once');
@@ -96,7 +96,7 @@ test('a dual write that waits on a cut link keeps no write of another key waitin
   expect(await writing).toBe('true');
 });
 
-test('a write that the source cannot have seen goes to another address', async () => {
+test('a write that Consul cannot have seen goes to another address', async () => {
   const sockets: Socket[] = [];
   const silent = createServer((socket) => void sockets.push(socket)).listen(0, '127.0.0.1');
   await once(silent, 'listening');

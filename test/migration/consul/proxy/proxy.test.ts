@@ -24,7 +24,7 @@ afterEach(async () => {
 const get = (path: string, more: { headers?: Record<string, string>; signal?: AbortSignal } = {}) =>
   migrating.http.request(path, more);
 
-test('a request goes to the source as it came: method, path, query, body and the client’s own token', async () => {
+test('a request goes to Consul as it came: method, path, query, body and the client’s own token', async () => {
   source.bend = () => ({ status: 200, body: 'true' });
   await migrating.http.request('/v1/kv/a%20b/%3Fc?flags=7&cas=%31&x', {
     method: 'PUT',
@@ -56,7 +56,7 @@ test('a request that Consul refuses for its rate limit is sent again, and the cl
   expect([status, text, source.seen.map(({ body }) => body)]).toEqual([200, 'true', ['x', 'x', 'x']]);
 });
 
-test('the client gets the source’s status, headers and body unchanged', async () => {
+test('the client gets Consul’s status, headers and body unchanged', async () => {
   source.bend = (_, res) => {
     res.writeHead(409, {
       'X-Odd-Name': 'kept',
@@ -86,7 +86,7 @@ test('a large answer arrives whole, compressed or not', async () => {
   expect(answer.bytes.equals(large)).toBe(true);
 });
 
-test('an answer that breaks off at the source breaks off for the client, too', async () => {
+test('an answer that breaks off at Consul breaks off for the client, too', async () => {
   source.bend = (_, res, socket) => {
     res.writeHead(200, { 'Content-Length': '2000000' });
     res.write(Buffer.alloc(600_000), () => socket.destroy());
@@ -95,7 +95,7 @@ test('an answer that breaks off at the source breaks off for the client, too', a
   await expect(get('/v1/kv/?recurse')).rejects.toThrow(/aborted|closed|hang up/);
 });
 
-test('the request at the source ends when the client goes away', async () => {
+test('the request at Consul ends when the client goes away', async () => {
   const closed = new Promise<void>((resolve) => {
     source.bend = (_, res) => {
       res.on('close', resolve);
@@ -108,7 +108,7 @@ test('the request at the source ends when the client goes away', async () => {
   await closed;
 });
 
-test('a blocking query waits at the source, unless its index is above all that the source has shown', async () => {
+test('a blocking query waits at Consul, unless its index is above all that Consul has shown', async () => {
   source.set('a', 'one');
   const first = await get('/v1/kv/a');
   expect(first.index).toBe(11);
@@ -156,7 +156,7 @@ test('a blocking query keeps the hash of an event, and the higher index of anoth
   expect(migrating.proxy?.highestIndexAt('/v1/event/list')).toBe(Infinity);
 });
 
-test('a blocking query is given the longest time that the source may take', () => {
+test('a blocking query is given the longest time that Consul may take', () => {
   const blocks = (query: string): number | undefined =>
     upstreamRequest(apiRequest('GET', `/v1/kv/a?${query}`), Infinity).blocksMs;
   expect(blocks('index=1&wait=16s')).toBe(17_000);
@@ -165,7 +165,7 @@ test('a blocking query is given the longest time that the source may take', () =
   expect([blocks('wait=16s'), blocks('index=0')]).toEqual([undefined, undefined]);
 });
 
-test('while the source does not answer, clients get Consul’s error, and the log has one line', async () => {
+test('while Consul does not answer, clients get Consul’s error, and the log has one line', async () => {
   await source.close();
   for (let at = 0; at < 3; at += 1) {
     const answer = await get('/v1/kv/a');
@@ -197,7 +197,7 @@ test('requests that the first address cannot have seen go to the next one, and l
   await other.close();
 });
 
-test('a write that the source may have seen is not sent twice', async () => {
+test('a write that Consul may have seen is not sent twice', async () => {
   source.bend = (_seen, _res, socket) => {
     socket.destroy();
     return 'handled';
@@ -250,7 +250,7 @@ test('an unknown path is not counted if Consul responds with 404, as the gateway
   expect(interceptor.unsupported.counts['GET /v1/operator/license']).toBe(1);
 });
 
-test('endpoints that a gateway lacks go to the source during a migration, and are counted', async () => {
+test('endpoints that a gateway lacks go to Consul during a migration, and are counted', async () => {
   source.bend = () => ({ status: 200, body: '[]' });
   for (const path of ['/v1/config/service-defaults', '/v1/query', '/v1/peerings', '/v1/peerings']) {
     expect((await get(path)).text).toBe('[]');

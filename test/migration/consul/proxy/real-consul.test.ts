@@ -52,7 +52,7 @@ describeRealConsul('blocking queries at a real Consul, over 16 connections', () 
     async (_, keysCount) => {
       const keys = Array.from({ length: keysCount }, (__, at) => `watched${keysCount}/${at}`);
       await Promise.all(keys.map((key) => put(key, 'first')));
-      // The gateway learns the source's highest index.
+      // The gateway learns Consul's highest index.
       await migrating.http.request('/v1/kv/?keys');
       // One at a time: the proxy refuses a read that has queued for 5 s, as the last of 300 can on a busy machine.
       const indexes = new Map<string, number>();

@@ -31,7 +31,7 @@ const watchers = (count: number): Promise<void> =>
   });
 const many = (count: number): readonly number[] => Array.from({ length: count }, (_, at) => at);
 
-test('clients with the same blocking query share one request at the source, and all get its answer', async () => {
+test('clients with the same blocking query share one request at Consul, and all get its answer', async () => {
   await open();
   const index = source.set('a', 'one');
   const read = await get('/v1/kv/a');
@@ -68,7 +68,7 @@ test('clients with another token, query or encoding do not share a request', asy
   expect(source.waiting).toBe(5);
   gone.abort();
   await ended;
-  // Without clients the request at the source ends.
+  // Without clients the request at Consul ends.
   await until(() => source.waiting === 0);
 });
 
@@ -130,7 +130,7 @@ test('each client is answered when its own wait is over', async () => {
   expect((await long).index).toBe(next);
 });
 
-test('no query waits at the source for longer than 25 s, since some versions of Consul cut answers after 30 s', async () => {
+test('no query waits at Consul for longer than 25 s, since some versions of Consul cut answers after 30 s', async () => {
   await open();
   const index = source.set('a', 'one');
   await get('/v1/kv/a');
@@ -179,7 +179,7 @@ test('with more watches than connections, the watches get time slices, and no ch
   await open(8);
   const keys = many(40).map((at) => `k${at}`);
   for (const key of keys) source.set(key, 'first');
-  // The gateway learns the source's highest index.
+  // The gateway learns Consul's highest index.
   await get('/v1/kv/?keys');
   const seen = new Map<string, number>();
   const rounds = 3;
@@ -208,7 +208,7 @@ test('with more watches than connections, the watches get time slices, and no ch
   expect(migrating.gateway.counts.get('proxy.watch_turns')).toBeGreaterThan(0);
 });
 
-test('a list that is merged of both sides shares the request at the source', async () => {
+test('a list that is merged of both sides shares the request at Consul', async () => {
   await open();
   migrating.phases.set(ruleOf('kv', '', 'passthrough'), ruleOf('kv', 'own/', 'cutover'));
   source.set('a', 'one');

@@ -85,7 +85,7 @@ describe('the count of entries that changed since a sweep', () => {
   apply(mirrored('app/changed', 101), mirrored('app/gone', 102, null), mirrored('app/as-swept', 100));
   apply(mirrored('app/sub/changed', 150), mirrored('other/changed', 160), mirrored('_gw/term/app/', 170));
 
-  test('goes by the index that the source gave an entry, or its deletion', async () => {
+  test('goes by the index that Consul gave an entry, or its deletion', async () => {
     expect(await counted([rule('app/')], sweep('app/'))).toBe(3);
     expect(await counted([rule('app/')], sweep('app/', { throughIndex: 150 }))).toBe(0);
   });
@@ -144,7 +144,7 @@ describe('the count of entries that changed since a sweep', () => {
     expect(await counts.count(evidence(first, second), rules)).toBe(0);
   });
 
-  test('ignores sweeps from before the history of the source was replaced', () => {
+  test('ignores sweeps from before the history of Consul was replaced', () => {
     fixture.step({ kind: 'migration-source', source: { id: 'dc1-0123456789abcdef', timeline: 1 } });
     const replacedMs = fixture.nowUs / 1000;
     const before = sweep('app/', { startedMs: replacedMs - 1 });

@@ -46,7 +46,7 @@ async function compareStored(fixture: ReplicationFixture): Promise<readonly stri
   return [...listed].toSorted();
 }
 
-/** Writes a key at the source, and deletes it. Answers how to store the write here, as a late relay does. */
+/** Writes a key at Consul, and deletes it. Answers how to store the write here, as a late relay does. */
 function writtenAndDeleted(key: string): (fixture: ReplicationFixture) => void {
   source.set(key, 'deleted since');
   const records = [...source.entries.values()].filter((entry) => entry.key === key).map(kvRecord);
@@ -58,7 +58,7 @@ function writtenAndDeleted(key: string): (fixture: ReplicationFixture) => void {
   };
 }
 
-describe('the comparison under a hold', () => {
+describe('the comparison under a write pause', () => {
   test('lists only the leaves that changed since the comparison before it', async () => {
     const fixture = await prepared();
     expect(await compareStored(fixture)).toEqual([]);
@@ -116,7 +116,7 @@ describe('the comparison under a hold', () => {
     expect(await compareStored(fixture)).toHaveLength(16);
   });
 
-  test('finds a delete that the source has forgotten', async () => {
+  test('finds a delete that Consul has forgotten', async () => {
     const fixture = await prepared();
     source.delete('app/1/2/0');
     source.reap();

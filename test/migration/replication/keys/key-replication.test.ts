@@ -175,8 +175,8 @@ describe('the replication of keys', () => {
   });
 });
 
-describe('a key that the source’s answer lacks', () => {
-  test('is read by itself where the index of the list is older than what is held', async () => {
+describe('a key that Consul’s answer lacks', () => {
+  test('is read by itself where the index of the list is older than what is stored', async () => {
     const fixture = await mirrored(
       { 'app/a': '1', 'app/b': '2', 'app/c': '3', z: '9' },
       { limits: { waitMs: 50 } },
@@ -419,7 +419,7 @@ describe('a source whose history is replaced', () => {
     expect([fixture.phases.source?.timeline, fixture.marks]).toEqual([0, []]);
   });
 
-  test('is not assumed by a new copier where all servers were replaced since the fleet agreed on the source', async () => {
+  test('is not assumed by a new copier where all servers were replaced since the fleet agreed on Consul', async () => {
     const before = await mirrored({ a: '1' });
     for (const serverIds of [
       ['server-2', 'server-3'],

@@ -52,7 +52,7 @@ describe('the decision about catalog entries', () => {
     });
   });
 
-  test('an index below the held one of a missing entry is a fork', () => {
+  test('an index below the stored one of a missing entry is a fork', () => {
     const registers = [stored('n', 9)];
     const first = atOnce(compareCatalog(1, 0, registers, []));
     expect(atOnce(agreeOnCatalog(1, 0, registers, first, { items: [], index: 8 }))).toMatchObject({
@@ -69,7 +69,7 @@ describe('the decision about catalog entries', () => {
     expect(atOnce(compareCatalog(1, 0, own, [])).absent).toEqual([]);
   });
 
-  test('in a lent zone the source replaces entries of an earlier term, but not of a later one', () => {
+  test('in a lent zone Consul replaces entries of an earlier term, but not of a later one', () => {
     const earlier = [{ ...stored('n', 99), term: 6 }];
     expect(atOnce(compareCatalog(1, 7, earlier, [item('n', 4)]))).toMatchObject({
       upserts: ['n'],

@@ -54,11 +54,11 @@ describe('the decision about one leaf', () => {
     });
   });
 
-  test('deletes a missing key at the index of the list, where that is not below the held stamp', () => {
+  test('deletes a missing key at the index of the list, where that is not below the stored stamp', () => {
     expect(decide([stored('a', 100)], answer([]))).toMatchObject({ tombstones: [{ key: 'a', stamp: 100 }] });
   });
 
-  test('asks for a missing key by itself, where its held stamp is above the index', () => {
+  test('asks for a missing key by itself, where its stored stamp is above the index', () => {
     expect(decide([stored('a', 101)], answer([]))).toMatchObject({ tombstones: [], proofs: ['a'] });
   });
 
@@ -81,7 +81,7 @@ describe('the decision about one leaf', () => {
     });
   });
 
-  test('asks for every missing key by itself where the source has ACLs', () => {
+  test('asks for every missing key by itself where Consul has ACLs', () => {
     expect(decide([stored('a', 5)], answer([]), true)).toMatchObject({ tombstones: [], proofs: ['a'] });
   });
 
@@ -105,7 +105,7 @@ describe('the decision about one leaf', () => {
     expect(decide([register], answer([listed]))).toMatchObject({ kind: 'fork', evidence: [{ why }] });
   });
 
-  test('takes no answer for a fork that was asked for before the held state was stored', () => {
+  test('takes no answer for a fork that was asked for before the stored state was stored', () => {
     const early = answer([item('a', 8)], { askedAt: 3 });
     expect(decide([stored('a', 9, { storedAt: 3 })], early)).toMatchObject({
       kind: 'plan',
@@ -117,7 +117,7 @@ describe('the decision about one leaf', () => {
     expect(decide([], answer([item('a', 1)], { timeline: 0 }))).toEqual({ kind: 'outdated' });
   });
 
-  test('replaces or deletes what is held of an earlier timeline, whatever the indexes', () => {
+  test('replaces or deletes what is stored of an earlier timeline, whatever the indexes', () => {
     const old = [stored('a', 900, { timeline: 0 }), stored('b', 901, { timeline: 0 })];
     expect(decide(old, answer([item('a', 3)], { indexIsTable: true }))).toMatchObject({
       upserts: ['a'],
@@ -125,7 +125,7 @@ describe('the decision about one leaf', () => {
     });
   });
 
-  test('keeps what the fleet’s clients wrote, whether or not the source has the key', () => {
+  test('keeps what the fleet’s clients wrote, whether or not Consul has the key', () => {
     const own = [stored('a', 5, { term: 1 }), stored('b', 5, { term: 1 })];
     expect(decide(own, answer([item('a', 900)]))).toMatchObject({
       upserts: [],
@@ -139,7 +139,7 @@ describe('the decision about one leaf', () => {
 describe('the decision about a read of one key', () => {
   const trust = { timeline: 1, askedAt: 1, knownLeader: true, filtered: false };
 
-  test('deletes after a 404 at the held stamp or above, and takes one below it for a fork', () => {
+  test('deletes after a 404 at the stored stamp or above, and takes one below it for a fork', () => {
     expect(decideProof(1, 0, stored('a', 9), { ...trust, index: 12, item: null })).toEqual({
       kind: 'tombstone',
       stamp: 12,
@@ -165,7 +165,7 @@ describe('the decision about a read of one key', () => {
     });
   });
 
-  test('writes a newer key, and leaves one that is equal to what is held', () => {
+  test('writes a newer key, and leaves one that is equal to what is stored', () => {
     expect(decideProof(1, 0, stored('a', 9), { ...trust, index: 12, item: item('a', 12) })).toEqual({
       kind: 'upsert',
     });
@@ -175,7 +175,7 @@ describe('the decision about a read of one key', () => {
   });
 });
 
-describe('in a zone that is lent to the source', () => {
+describe('in a zone that is lent to Consul', () => {
   const term = 7;
   const trust = { timeline: 1, askedAt: 1, knownLeader: true, filtered: false };
   const lent = (heldTerm: number, stamp: number, deleted = false): Stored => ({

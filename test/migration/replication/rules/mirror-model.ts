@@ -24,7 +24,7 @@ export type RuleSet =
   /** Accepts what a gateway relays that missed the move of the authority. */
   | 'no-fence';
 
-/** What may happen to the source's history. */
+/** What may happen to Consul's history. */
 export type Disaster = 'none' | 'live-restore' | 'rebuild';
 
 type Message =
@@ -37,14 +37,14 @@ const leaves = ['a/', 'b/', 'c'] as const;
 const values = ['x', 'y', 'z'] as const;
 
 /**
- * One history. The source gets direct writes, relayed writes, tree deletes and disasters, and forgets tombstones. Lists, reads of
+ * One history. Consul gets direct writes, relayed writes, tree deletes and disasters, and forgets tombstones. Lists, reads of
  * single keys and relays are answered early and delivered late, out of order or never. Each step is one number, so that a failing
  * history shrinks. With `moves` the authority moves to an owner here and back. Meanwhile the owner writes, its writes are copied to
- * the source or get lost, others write at the source, and earlier messages arrive.
+ * Consul or get lost, others write at Consul, and earlier messages arrive.
  */
 export class MirrorModel {
   readonly consul = new ConsulModel();
-  /** Deletes of keys that the source had with the same content. */
+  /** Deletes of keys that Consul had with the same content. */
   wrongfulDeletes = 0;
   readonly #rules: RuleSet;
   readonly #disaster: Disaster;
@@ -61,7 +61,7 @@ export class MirrorModel {
   #clock = 1_000_000;
   /** The owner's content while the authority is here. */
   #truth = new Map<string, string>();
-  /** Writes of the owner that are not at the source yet, in their order. */
+  /** Writes of the owner that are not at Consul yet, in their order. */
   #reverse: { readonly key: string; readonly value: string | null }[] = [];
 
   constructor(rules: RuleSet, disaster: Disaster, moves = false) {
@@ -140,7 +140,7 @@ export class MirrorModel {
   }
 
   #lendAgain(pick: number): void {
-    // What was not replicated back is given up: the source decides now.
+    // What was not replicated back is given up: Consul is authoritative now.
     if (pick % 3 > 0) this.#replicateToConsul(this.#reverse.length);
     this.#reverse = [];
     this.#lent = true;
@@ -190,7 +190,7 @@ export class MirrorModel {
     }
   }
 
-  /** Keys that differ here from the source, or from the owner where the authority is here. */
+  /** Keys that differ here from Consul, or from the owner where the authority is here. */
   divergence(): string[] {
     return modelKeys.filter((key) => {
       const stored = this.#stored.get(key);
@@ -225,7 +225,7 @@ export class MirrorModel {
     this.#inFlight.push({ kind: 'get', key, timeline: this.#timeline, askedAt: this.#counter, answer: null });
   }
 
-  /** The source answers a request now. The answer may arrive much later. */
+  /** Consul answers a request now. The answer may arrive much later. */
   #serve(pick: number, first = false): void {
     const open = this.#inFlight.filter((message) => message.kind !== 'relay' && message.answer === null);
     const message = first ? this.#inFlight[0] : open[pick % Math.max(1, open.length)];

@@ -109,7 +109,7 @@ afterEach(async () => {
   await source.close();
 });
 
-/** Copies what has changed at the source since the last look. */
+/** Copies what has changed at Consul since the last look. */
 class Replication {
   #seen = new Map<string, number>();
 

@@ -39,7 +39,7 @@ describeRealConsul('a comparison of two real Consuls', () => {
   ): Promise<{ code: number; text: string; complaints: string; report: SweepReport }> {
     const host = testHost(jumpingClock());
     const out = join(directory, 'report.json');
-    // The other server's own node and the source's are different hosts: KV alone is the same on both sides.
+    // The other server's own node and Consul's are different hosts: KV alone is the same on both sides.
     const code = await compareCommand(
       { from: source.url, to: target.url, out, kvOnly: true, ...flags },
       host,
@@ -54,7 +54,7 @@ describeRealConsul('a comparison of two real Consuls', () => {
     await put(target.url, key, value, query);
   }
 
-  test('what gateways that migrate keep at the source for themselves is not compared', async () => {
+  test('what gateways that migrate keep at Consul for themselves is not compared', async () => {
     await both('app/a', 'one');
     await put(source.url, '_gw/canary/gw-1', 'changes all the time');
     const { code, report } = await compare();
@@ -135,7 +135,7 @@ describeRealConsul('a comparison of two real Consuls', () => {
     await register(target.url, { ...web, Check: { ...check, Output: 'there' } });
     const ignoring = { kvOnly: false, catalogOnly: true, recheck: 'none' };
     const first = await compare(ignoring);
-    // What differs is the source's own server node, which the target does not have.
+    // What differs is Consul's own server node, which the target does not have.
     expect(first.report.samples.map((sample) => `${sample.mismatch} ${sample.entry}`).toSorted()).toEqual([
       'missing check',
       'missing node',

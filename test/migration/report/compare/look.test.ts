@@ -18,14 +18,14 @@ function entry(content: string, modifyIndex: number): SideEntry {
   };
 }
 
-/** Null: the side does not have the key. `index` is the source's. */
+/** Null: the side does not have the key. `index` is Consul's. */
 function look(before: string | null, target: string | null, after = before, index = 1): Look {
   const side = (content: string | null, at: number): SideEntry | undefined =>
     content === null ? undefined : entry(content, at);
   return { before: side(before, index), target: side(target, 1), after: side(after, index) };
 }
 
-test('the target may agree with the source as it was before or after', () => {
+test('the target may agree with Consul as it was before or after', () => {
   expect(judgeLook(look('a', 'a', 'b'))).toEqual({ kind: 'equal' });
   expect(judgeLook(look('a', 'b', 'b'))).toEqual({ kind: 'equal' });
   expect(judgeLook(look('a', 'c', 'b'))).toEqual({ kind: 'moving' });

@@ -42,7 +42,7 @@ describe('a sweep', () => {
 
   test('a source that changes between its two reads is no mismatch', async () => {
     const [source, target] = pair(10);
-    // The target already has what the source is about to get.
+    // The target already has what Consul is about to get.
     target.set('k/3', 'next');
     let lists = 0;
     source.beforeRead = (what) => {
@@ -81,7 +81,7 @@ describe('a sweep', () => {
     expect((await sweep(source, target)).filtered).toEqual({ source: true, target: false });
   });
 
-  test('a key that the source holds in a session counts as session, not as missing', async () => {
+  test('a key that Consul holds in a session counts as session, not as missing', async () => {
     const [source, target] = pair(1);
     source.set('lock', 'v', { session: 's' });
     const { tally } = await sweep(source, target, { recheckDelaysMs: [] });

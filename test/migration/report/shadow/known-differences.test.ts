@@ -237,7 +237,7 @@ describe('an answer that is behind by a known time', () => {
     }
     rig.copy(entry);
     const { staleness } = sumScopes(rig.shadow.ownEvidence().scopes);
-    // The last read was 180 ms after the write; the source was seen with the old version 100 ms before it.
+    // The last read was 180 ms after the write; Consul was seen with the old version 100 ms before it.
     expect(staleness.low.max).toBeGreaterThan(170);
     expect(staleness.low.max).toBeLessThan(195);
     expect(staleness.high.max).toBeGreaterThanOrEqual(staleness.low.max);
@@ -264,7 +264,7 @@ describe('an answer that is behind by a known time', () => {
 });
 
 describe('a difference that is not persistent', () => {
-  test('is indeterminate where the source changes between its two answers', async () => {
+  test('is indeterminate where Consul changes between its two answers', async () => {
     for (const phase of ['shadow', 'local-reads'] as const) {
       const rig = await new Rig({ phases: new FakePhases(ruleOf('kv', '', phase)) }).start();
       for (let at = 0; at < 50; at += 1) rig.put(`k/${at}`, 'old');
@@ -343,7 +343,7 @@ describe('a difference that is not persistent', () => {
     await rig.stop();
   });
 
-  test('counts differences of the source from itself as noise alone', async () => {
+  test('counts differences of Consul from itself as noise alone', async () => {
     const rig = await new Rig({ noisePercent: 100 }).start();
     for (let at = 0; at < 100; at += 1) rig.put(`k/${at}`, 'x');
     await rig.reads(...Array.from({ length: 100 }, (_, at) => `/v1/kv/k/${at}`));

@@ -22,7 +22,7 @@ afterEach(async () => {
   await rig.stop();
 });
 
-/** Clients get the list from the source, compressed. */
+/** Clients get the list from Consul, compressed. */
 function read(url: string, clients = 1): void {
   const answer = rig.source.answer(url);
   if ('kind' in answer) throw new Error(answer.why);

@@ -214,7 +214,7 @@ describeRealConsul('shadow reads beside a real Consul', () => {
       Address: '127.0.0.1',
       Service: { Service: 'own' },
     });
-    // Which others see at the source under another name.
+    // Which others see at Consul under another name.
     await ask('PUT', '/v1/catalog/register', {
       Node: 'grapevine-gateway',
       Address: '127.0.0.1',
@@ -262,7 +262,7 @@ describeRealConsul('shadow reads beside a real Consul', () => {
         sourceErrors: 0,
         hereErrors: 0,
       });
-      // Left out are this gateway's own node, the source's servers, and term keys.
+      // Left out are this gateway's own node, Consul's servers, and term keys.
       expect(counts.ignored).toBeGreaterThan(0);
       expect(noise).toMatchObject({ compared: counts.compared, differed: 0 });
     },

@@ -57,7 +57,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
   const untilAtSource = (path: string, wanted: (text: string) => boolean) =>
     source.untilAnswer(path, ({ text }) => wanted(text), 20_000);
 
-  test('registers a gateway’s services at the source under a node of their own, and removes them after their end', async () => {
+  test('registers a gateway’s services at Consul under a node of their own, and removes them after their end', async () => {
     exported.start();
     const web = { Service: 'web-own', Port: 80, Tags: ['v1'] };
     const check = { Name: 'alive', CheckID: 'service:web-own', ServiceID: 'web-own', Status: 'warning' };
@@ -250,7 +250,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     await putCatalog(gateway, '/v1/catalog/deregister', { Node: 'gateway', ServiceID: 'ports-own' });
   });
 
-  test('does not tell the source an address that Consul gives services of its mesh itself', async () => {
+  test('does not tell Consul an address that Consul gives services of its mesh itself', async () => {
     exported.start();
     const TaggedAddresses = {
       'consul-virtual': { Address: '240.0.0.1', Port: 80 },
@@ -267,7 +267,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     await putCatalog(gateway, '/v1/catalog/deregister', { Node: 'gateway', ServiceID: 'mesh-own' });
   });
 
-  test('copies every change to the source after the cutover', async () => {
+  test('copies every change to Consul after the cutover', async () => {
     phase('cutover');
     exported.start();
     await register({ Node: 'router', Address: '192.0.2.9', Service: { Service: 'route', Port: 1 } });
@@ -277,7 +277,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     expect(text).toContain(consul.nodeName);
   });
 
-  test('takes over prepared queries that were never copied, and copies others to the source after the cutover', async () => {
+  test('takes over prepared queries that were never copied, and copies others to Consul after the cutover', async () => {
     const left = JSON.stringify({ Name: 'left', Service: { Service: 'web' } });
     const made = JSON.parse((await source.ask('POST', '/v1/query', left)).text) as { ID: string };
     phase('cutover');

@@ -161,7 +161,7 @@ describeRealConsul('after a cutover', () => {
     await until(() => must(part.tombstonesNeededFrom()) >= index);
   });
 
-  test('changed, new and removed keys are copied to the source, with their flags', async () => {
+  test('changed, new and removed keys are copied to Consul, with their flags', async () => {
     await put('old', 'after');
     await put('new', 'after');
     part.start();
@@ -210,7 +210,7 @@ describeRealConsul('after a cutover', () => {
     expect(await there('missed')).toBeUndefined();
   });
 
-  test('the tombstone of a deleted key is needed until the source has the deletion', async () => {
+  test('the tombstone of a deleted key is needed until Consul has the deletion', async () => {
     const deletedAt = gateway.view.get(Kind.kv, `${prefix}gone`)?.modifyIndex ?? Number.NaN;
     expect(part.tombstonesNeededFrom()).toBeLessThan(deletedAt);
     part.start();
@@ -350,7 +350,7 @@ describeRealConsul('after a cutover', () => {
       await remove('b');
       expect(await part.drained(prefix, 10_000)).toBe(true);
       await fetch(`${consul.url}/v1/snapshot`, { method: 'PUT', body: snapshot });
-      // Another client goes on writing at the source, so that its indexes are soon as high as before.
+      // Another client goes on writing at Consul, so that its indexes are soon as high as before.
       for (let i = 0; i < 30; i++)
         await fetch(`${consul.url}/v1/kv/other/${i}`, { method: 'PUT', body: 'x' });
       await put('late', 'third');
@@ -381,7 +381,7 @@ describeRealConsul('after a cutover', () => {
     expect(part.contested(prefix, '', 10)).toEqual([]);
   });
 
-  test('nothing is written once the source has a later term', async () => {
+  test('nothing is written once Consul has a later term', async () => {
     part.start();
     expect(await part.drained(prefix, 10_000)).toBe(true);
     await new TermKeys(consulOver(proxy)).check({ prefix, term: 2 });
@@ -601,7 +601,7 @@ describeRealConsul('after a cutover', () => {
       },
     );
 
-    test('a rollback restores a high LockIndex of a lock that changes hands before each request to the source', async () => {
+    test('a rollback restores a high LockIndex of a lock that changes hands before each request to Consul', async () => {
       const id = await session();
       await lock('held', id, true);
       part.start();
@@ -630,7 +630,7 @@ describeRealConsul('after a cutover', () => {
       expect(entries).toMatchObject([{ LockIndex: count, Session: id }]);
     });
 
-    test('the source takes over a lock with the session that holds it, and the keeper has it before, and after a rollback that is called off', async () => {
+    test('Consul takes over a lock with the session that holds it, and the keeper has it before, and after a rollback that is called off', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
@@ -684,7 +684,7 @@ describeRealConsul('after a cutover', () => {
       },
     );
 
-    test('the keeper gets a lock back though the source does not answer at first', async () => {
+    test('the keeper gets a lock back though Consul does not answer at first', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
@@ -723,7 +723,7 @@ describeRealConsul('after a cutover', () => {
       expect(await isKept('leader')).toBe(true);
     });
 
-    test('after a restart, only a lock that its holder has at the source waits for the other gateways', async () => {
+    test('after a restart, only a lock that its holder has at Consul waits for the other gateways', async () => {
       const id = await session();
       await lock('kept', id, true);
       part.start();
@@ -763,7 +763,7 @@ describeRealConsul('after a cutover', () => {
       expect(await isKept('leader')).toBe(true);
     }, 30_000);
 
-    test('a lock that a client asks for does not wait for the backoff after an outage of the source', async () => {
+    test('a lock that a client asks for does not wait for the backoff after an outage of Consul', async () => {
       await lock('leader', await session(), true);
       const { ask } = proxy;
       let lastFailureMs = performance.now();
@@ -782,7 +782,7 @@ describeRealConsul('after a cutover', () => {
       expect(await isKept('leader')).toBe(true);
     }, 30_000);
 
-    test('a lock that a crash left at the source goes to the keeper', async () => {
+    test('a lock that a crash left at Consul goes to the keeper', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
@@ -795,7 +795,7 @@ describeRealConsul('after a cutover', () => {
       expect(part.contested(prefix, '', 10)).toEqual([]);
     });
 
-    test('a key is not contested because a session ended whose lock a crash left at the source', async () => {
+    test('a key is not contested because a session ended whose lock a crash left at Consul', async () => {
       const id = await session();
       await lock('leader', id, true);
       part.start();
@@ -822,7 +822,7 @@ describeRealConsul('after a cutover', () => {
       expect(await isKept('leader')).toBe(true);
     });
 
-    test('a lock whose session the source does not know stands in the way, unless it may be lost', async () => {
+    test('a lock whose session Consul does not know stands in the way, unless it may be lost', async () => {
       await lock('leader', '11111111-2222-3333-4444-555555555555', false);
       part.start();
       expect(await part.drained(prefix, 10_000)).toBe(true);

@@ -19,7 +19,7 @@ const known = (more: Partial<Known> = {}): Known => ({
 });
 
 describe('a key that is to be replicated back', () => {
-  test('is written over what the source had when the authority moved', () => {
+  test('is written over what Consul had when the authority moved', () => {
     expect(judge(text('new'), at('old', 99), known())).toEqual({ kind: 'write', index: 99 });
   });
 
@@ -30,7 +30,7 @@ describe('a key that is to be replicated back', () => {
     });
   });
 
-  test('is written where the source lacks it', () => {
+  test('is written where Consul lacks it', () => {
     expect(judge(text('new'), null, known())).toEqual({ kind: 'write', index: 0 });
   });
 
@@ -45,7 +45,7 @@ describe('a key that is to be replicated back', () => {
     ['created', null, at('theirs', 150), known({ written: 0 })],
     ['deleted', text('new'), null, known({ written: 140 })],
     ['deleted', text('old'), null, known({ untouched: true })],
-  ])('is contested where somebody %s it at the source', (why, here, there, facts) => {
+  ])('is contested where somebody %s it at Consul', (why, here, there, facts) => {
     expect(judge(here, there, facts)).toEqual({ kind: 'contested', why });
   });
 
@@ -60,7 +60,7 @@ describe('a key that is to be replicated back', () => {
       known({ untouched: true, uncopied: true }),
       'uncopied',
     ],
-  ])('stays at the source where %s', (_, here, facts, kind) => {
+  ])('stays at Consul where %s', (_, here, facts, kind) => {
     expect(judge(here, at('theirs', 99), facts)).toMatchObject({ kind });
   });
 

@@ -93,7 +93,7 @@ describe('answers of the catalog', () => {
     expect(verdict.kind === 'differs' ? verdict.difference : verdict.kind).toBe(expected);
   });
 
-  test('are undecided where the source changed in between, unless the gateway agrees with one of its answers', () => {
+  test('are undecided where Consul changed in between, unless the gateway agrees with one of its answers', () => {
     const [a, b, c] = ['passing', 'warning', 'critical'].map((status) =>
       normalized(url, [check('a', status)]),
     );
@@ -134,7 +134,7 @@ describe('what a token may not see', () => {
     return Buffer.from(JSON.stringify(list.filter(({ Key }) => Key !== 'k/secret')));
   };
 
-  /** Compares one read by a token that the source and the gateway each take for weak, or not. */
+  /** Compares one read by a token that Consul and the gateway each take for weak, or not. */
   async function compared(path: string, atSource: boolean, here: boolean): Promise<Report> {
     const rig: Rig = new Rig({
       recheckDelaysMs: [10],
@@ -171,7 +171,7 @@ describe('what a token may not see', () => {
     ['/v1/kv/k/secret', true, false],
     ['/v1/kv/k/?recurse', false, true],
     ['/v1/kv/k/secret', false, true],
-  ])('%s, hidden at the source: %s, here: %s', async (path, atSource, here) => {
+  ])('%s, hidden at Consul: %s, here: %s', async (path, atSource, here) => {
     const { totals, samples, gate } = await compared(path, atSource, here);
     const isSame = atSource === here;
     expect([totals.compared, totals.byKind]).toEqual([1, isSame ? {} : { access: 1 }]);

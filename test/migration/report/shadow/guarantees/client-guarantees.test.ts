@@ -64,7 +64,7 @@ describe('the guarantees of a client', () => {
       rig.put(key, 'new');
       rig.read(`/v1/kv/${key}`);
       await rig.time.advance(10);
-      // The same client is answered by a replica that is behind. As an answer of the source it has the source's versions.
+      // The same client is answered by a replica that is behind. As an answer of Consul it has the source's versions.
       if (at < 4) rig.read(`/v1/kv/${key}`, { ...before, answeredBy: 'source', index: old.modifyIndex });
       else rig.read(`/v1/kv/${key}`);
       await rig.idle();
@@ -154,7 +154,7 @@ describe('a blocking query', () => {
       const key = `k/${at}`;
       rig.put(key, 'old');
       const entry = rig.source.put(key, 'new');
-      // The source wakes its client now. The write arrives here 80 ms later.
+      // Consul wakes its client now. The write arrives here 80 ms later.
       rig.shadow.observed({
         request: rig.request(`/v1/kv/${key}?index=${entry.modifyIndex - 1}`),
         answeredBy: 'source',
