@@ -126,7 +126,7 @@ test('a list over both sides has each key from the side that owns it, in order',
   expect(JSON.parse((await ask('/v1/kv/?keys&separator=/')).text)).toEqual(['a', 'cut/', 'local/', 'z']);
 });
 
-test('parts of lists and streams are refused while Consul is authoritative any of the keys', async () => {
+test('parts of lists and streams are refused while Consul owns any of the keys', async () => {
   await ask('/v1/kv/cut/b', 'PUT', 'here');
   for (const prefix of ['', 'shadow/', 'local/']) {
     for (const query of ['keys&limit=1', 'recurse&after=a', 'recurse&stream']) {
