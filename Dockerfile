@@ -19,16 +19,19 @@ FROM node:24-slim
 ENV NODE_ENV=production
 # As in deploy/systemd/grapevine.service.
 ENV NODE_OPTIONS=--max-semi-space-size=16 MALLOC_MMAP_THRESHOLD_=1048576
-# Health checks that were written for Consul's image call curl.
+# Health checks that were written for Consul's image call curl. Linux drops a signal for which process 1 has no handler, and Node has
+# none while it starts, so tini is process 1.
 RUN if command -v apt-get > /dev/null; then \
-    apt-get update && apt-get install -y --no-install-recommends ca-certificates curl && rm -rf /var/lib/apt/lists/*; \
-  else echo 'Warning: the base image has no apt-get, so curl is not installed.'; fi
+    apt-get update && apt-get install -y --no-install-recommends ca-certificates curl tini && rm -rf /var/lib/apt/lists/*; \
+  else echo 'Warning: the base image has no apt-get, so curl and tini are not installed.' && ln -s env /usr/bin/tini; fi
+ENV TINI_SUBREAPER=1
 WORKDIR /grapevine
 COPY package.json LICENSE README.md CHANGELOG.md SECURITY.md ./
 COPY docs docs
 COPY --from=build /grapevine/dist dist
-COPY bin/docker-entrypoint.sh /usr/local/bin/
+# HashiCorp's Helm chart calls the entry point by this path.
 RUN ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine \
+  && ln -s /grapevine/dist/bin/docker-entrypoint.js /usr/local/bin/docker-entrypoint.sh \
   && ln -s /grapevine/dist/bin/grapevine.js /bin/consul \
   && install -d -o node -g node /var/lib/grapevine /consul /consul/config /consul/data
 USER node
@@ -43,5 +46,5 @@ EXPOSE 8500 8600/tcp 8600/udp 8301/tcp 8301/udp 8302/tcp 8302/udp
 HEALTHCHECK --interval=10s --timeout=20s --start-period=120s \
   CMD ["node", "-e", "const host = require('os').networkInterfaces()[process.env.CONSUL_CLIENT_INTERFACE]?.[0].address ?? '127.0.0.1'; require('http').get(`http://${host}:8500/v1/grapevine/ready`, (r) => process.exit(r.statusCode === 200 ? 0 : 1)).on('error', () => process.exit(1))"]
 STOPSIGNAL SIGTERM
-ENTRYPOINT ["docker-entrypoint.sh"]
+ENTRYPOINT ["tini", "--", "docker-entrypoint.sh"]
 CMD ["agent", "-server", "-bootstrap", "-ui", "-client=0.0.0.0"]

@@ -6,6 +6,12 @@ export function packageVersion(entryFile?: string): string {
   return find(entryFile)?.version ?? 'unknown';
 }
 
+/** The name of this release's image. A published release has it in package.json, and a clone builds its own. */
+export function packageImage(): string {
+  const manifest = readFileSync(join(packageDirectory() ?? '', 'package.json'), 'utf8');
+  return `${(JSON.parse(manifest) as { readonly image?: string }).image ?? 'grapevine'}:${packageVersion()}`;
+}
+
 /** The commit that the program was built from, with `-dirty` if files were changed. */
 export function packageCommit(): string {
   const file = join(packageDirectory() ?? '', 'dist/commit');

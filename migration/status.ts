@@ -2,7 +2,7 @@ import type { MigrationKind, Phase } from '../src/state/migration/phases.ts';
 import type { UncopiedKeys } from './consul/rules/uncopied-keys.ts';
 import type { ReadRate } from './consul/read-meter.ts';
 import type { Cause } from './ports/problem.ts';
-import type { SwapState } from './ports/swapped-server.ts';
+import type { ServerMachine, SwapState } from './ports/swapped-server.ts';
 
 // The response of `GET /v1/grapevine/migration/status`. Gateways build it with these types, and the commands and the UI read it
 // with them. A fleet may have gateways of the last release, so a new field is optional. Fields that no program reads
@@ -182,12 +182,7 @@ export interface RuleStatus {
 /** By the names of the parts in migrator.ts. A gateway has only the parts of its role. */
 export interface PartsStatus {
   /** Only on a swapped server. */
-  readonly server: {
-    readonly state: SwapState;
-    readonly isConsulServing: boolean;
-    readonly hostname: string;
-    readonly address: string;
-  };
+  readonly server: ServerMachine & { readonly state: SwapState; readonly isConsulServing: boolean };
   /** `reads`: all requests of the migration itself to Consul. */
   readonly tail: {
     readonly reads?: ReadRate;

@@ -15,6 +15,7 @@ const sqlite = 'node_modules/better-sqlite3';
 const bundle = await rolldown({
   input: {
     'bin/grapevine': 'bin/grapevine.ts',
+    'bin/docker-entrypoint': 'bin/docker-entrypoint.ts',
     'lib/thread-main': 'src/io/store/sqlite/thread-main.ts',
     'lib/history-main': 'src/io/history/history-main.ts',
   },
@@ -46,7 +47,7 @@ const { output } = await bundle.write({
   sourcemapExcludeSources: true,
 });
 await bundle.close();
-chmodSync(join(out, 'bin/grapevine.js'), 0o755);
+for (const name of ['grapevine', 'docker-entrypoint']) chmodSync(join(out, `bin/${name}.js`), 0o755);
 cpSync('bin/consul-unit.sh', join(out, 'bin/consul-unit.sh'));
 chmodSync(join(out, 'bin/consul-unit.sh'), 0o755);
 cpSync('bin/script-functions.sh', join(out, 'bin/script-functions.sh'));

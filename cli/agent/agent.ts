@@ -7,6 +7,7 @@ import { boolFlag, listFlag } from '../../compat/client/flags.ts';
 import { calledAsConsul } from '../../compat/client/program-name.ts';
 import { allowSlowAddresses } from '../../compat/client/slow-addresses.ts';
 import { configFormatFlag } from './validate.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
 
 const configuration = 'Configuration:';
 
@@ -21,7 +22,10 @@ export function registerAgent(program: Command): void {
         'SIGALRM stops it for a restart: it does not leave, so its node keeps its sessions and locks.',
     );
   // Only the entry point of the container image sets this variable.
-  const loadConfig = addAgentFlags(command, process.env['GRAPEVINE_IMAGE_VOLUMES']);
+  const loadConfig = addAgentFlags(
+    command,
+    isSupervised() ? undefined : process.env['GRAPEVINE_IMAGE_VOLUMES'],
+  );
   command
     .addHelpText(
       'after',
@@ -37,6 +41,8 @@ without starting anything.`,
     )
     .action(async () => {
       const config = await loadConfig();
+      if (config?.stateInMemory === false && isSupervised())
+        return (await import('../../daemon/container/supervise.ts')).supervise(config, process.argv.slice(3));
       const problem =
         config && calledAsConsul() ? (await import('./as-consul.ts')).linkProblem(config) : undefined;
       if (problem !== undefined) console.error(`==> ${problem}`);
@@ -103,7 +109,7 @@ async function load(given: LoadOptions, imageVolumes: string | undefined): Promi
   let loaded =
     imageVolumes === undefined
       ? await loadAgentConfig(given)
-      : await (await import('./in-image.ts')).loadInImage(given, imageVolumes);
+      : await (await import('../container/in-image.ts')).loadInImage(given, imageVolumes);
   if (loaded.ok) {
     const { loadOptions: used } = loaded.value;
     const { adoptedDatacenter } = await import('../../daemon/gateway/adopt-datacenter.ts');

@@ -13,6 +13,8 @@ import { gateNames } from '../../migration/gates/gates.ts';
 import { rowOf } from '../../migration/gates/table.ts';
 import { shellWord } from '../../compat/text/format.ts';
 import type { GatewayStatus, StatusBody } from '../../migration/status.ts';
+import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
 
 interface FinishFlags extends StepFlags {
   readonly from?: string;
@@ -91,6 +93,14 @@ function ownServer({ gateways }: StatusBody): GatewayStatus | undefined {
     );
 }
 
+/** In a server's container: the files with which its gateway reaches Consul. */
+async function containerTls(): Promise<AgentConfig['migration'] | undefined> {
+  if (!isSupervised()) return undefined;
+  const recorded = (await import('../../migration/swap/unit-arguments.ts')).recordedArguments();
+  const { loadServerFiles } = await import('../../migration/swap/server/server-files.ts');
+  return recorded && (await loadServerFiles({ ...recorded, devMode: false })).gateway.migration;
+}
+
 /** The gateway's address of Consul may name another server from here, and the command sends a management token. So it is only printed. */
 function withoutFromText({ gateways }: StatusBody): string {
   const refusal = 'Consul has ACLs, which must be imported: name one of its servers with -from';
@@ -125,13 +135,14 @@ async function importAcls(
   if (from === undefined) throw new CommandFailure(withoutFromText(await runner.status()));
   const { aclCommand } = await import('./once/acl-command.ts');
   const { skippableGates } = await import('../../migration/gates/acl-gates.ts');
+  const tls = own && (await containerTls());
   const given = {
     from,
     fromTokenFile,
     gateway: flags,
-    caFile: flags.fromCaFile,
-    clientCert: flags.fromClientCert,
-    clientKey: flags.fromClientKey,
+    caFile: flags.fromCaFile ?? tls?.caFile,
+    clientCert: flags.fromClientCert ?? tls?.certFile,
+    clientKey: flags.fromClientKey ?? tls?.keyFile,
     tlsServerName: flags.fromTlsServerName ?? own?.sourceServerName,
   };
   const set = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));

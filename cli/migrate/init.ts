@@ -7,6 +7,7 @@ import { terminalText } from '../../compat/text/format.ts';
 import type { Made } from '../../migration/init/init.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
 import type { Region } from '../../migration/init/way.ts';
+import { packageImage } from '../../daemon/package-version.ts';
 
 export function registerInit(migrate: Command): void {
   addClientFlags(
@@ -49,6 +50,7 @@ Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 us
           const options = {
             ...flags,
             directory: flags.out ?? 'grapevine-files',
+            image: packageImage(),
             regions: regionsOf(flags.region ?? []),
           };
           const { init } = await import('../../migration/init/init.ts');
@@ -70,10 +72,13 @@ Exit codes: 0 the files are there; 1 they are not, and the output says why; 2 us
     );
 }
 
-function stepLines({ steps, scripts, commands: withScripts }: Made): readonly string[] {
+function stepLines({ steps, scripts, commands: withScripts, isInContainers }: Made): readonly string[] {
+  if (steps.length === 0) return [];
   return [
     '',
-    'Install the package of Grapevine on every machine. Then:',
+    isInContainers === true
+      ? 'The containers get an image with both programs. Their names, volumes and ports stay, and no client changes:'
+      : 'Install the package of Grapevine on every machine. Then:',
     ...steps.flatMap(({ text, commands }, at) => [
       '',
       `${at + 1}. ${text}`,

@@ -42,6 +42,7 @@ export class ClientPorts {
       interceptor: migration.interceptor,
       responses,
       access: acl.access,
+      isReady: () => core.options.server?.isReady !== false,
     });
     this.http = http;
     this.forHosts = forHosts;

@@ -28,6 +28,8 @@ export interface ServerParts {
 export interface ServerHooks extends SwappedServer {
   /** It changes when the ports move. */
   readonly consulAddress: string;
+  /** False: a container's probe must wait, or a rolling update would stop the next server too soon. */
+  readonly isReady: boolean;
   /** What `grapevine status` is to say about the gateway's own file. */
   readonly accessProblem: string | undefined;
   /** `acl.tokens.initial_management` of Consul's files. */

@@ -1,6 +1,7 @@
 import { terminalText } from '../../compat/text/format.ts';
 import { blocks, stops, type Finding } from '../../migration/swap/findings.ts';
 import { isInUnit } from '../../migration/swap/unit-arguments.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
 
 /** Consul's agent keeps running, so a service manager need not try again. */
 export const refusedCode = 3;
@@ -26,6 +27,7 @@ export function passes(findings: readonly Finding[], isForced: boolean): boolean
 
 /** The operator cannot add a flag to "systemctl start". */
 function forceText(): string {
+  if (isSupervised()) return 'give this container the variable SWAP_FLAGS=-force';
   if (!isInUnit()) return 'add -force';
   const flags = `${process.env['SWAP_FLAGS'] ?? ''} -force`.trim();
   return `put SWAP_FLAGS="${flags}" into /etc/default/grapevine-agent on this machine`;

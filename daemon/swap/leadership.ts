@@ -20,6 +20,7 @@ import { readStatus } from '../../migration/swap/server/fleet-findings.ts';
 import { apiOf } from '../../migration/swap/server/inspect-server.ts';
 import { urlOf, type ServerFiles } from '../../migration/swap/server/server-files.ts';
 import { say } from './findings-text.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
 
 const leaderForm = z.object({ Stats: z.object({ consul: z.object({ leader: z.string() }) }) });
 /** Enough for the operator to take a backup and repeat the command. */
@@ -37,7 +38,7 @@ export async function leaderFindings(
   return [
     slow !== undefined && ((await hasExpiringSessions(consul)) ? loses : note)(slow),
     lacksToken &&
-      !(await hasRecentSnapshot(files)) &&
+      !(await mayRestartFromSnapshot(files)) &&
       lacksSnapshot(files, consulPorts, "Consul's files have no management token"),
   ].filter((each) => each !== false);
 }
@@ -112,9 +113,9 @@ function snapshotToken({ consul: { fleetAcl, given } }: ServerFiles): string | u
 async function takeSnapshot(files: ServerFiles, consulPorts: ConsulPorts): Promise<Finding> {
   const failure = await requestSnapshot(apiOf(files, consulPorts, snapshotToken(files)));
   if (failure === undefined) return note('Consul restarts from a snapshot that this command took');
-  return (await hasRecentSnapshot(files))
+  return (await mayRestartFromSnapshot(files))
     ? note(
-        `this command could take no snapshot (${failure}). Consul restarts from one of the last ${snapshotMinutesMax} minutes, and may for a moment not find newer tokens and sessions`,
+        `this command could take no snapshot (${failure}). Consul restarts from its last one, and may for a moment not find newer tokens and sessions`,
       )
     : lacksSnapshot(files, consulPorts, failure);
 }
@@ -126,6 +127,11 @@ function lacksSnapshot(files: ServerFiles, consulPorts: ConsulPorts, why: string
     `Consul's leader has no recent snapshot (${why}). After its restart it may for a moment not find tokens and sessions, and clients such as Vault ` +
       `then give up their locks: run "${command}" on this server${files.consul.fleetAcl.enabled ? ', with a management token' : ''}, and repeat this command within ${snapshotMinutesMax} minutes`,
   );
+}
+
+/** A container that has just started needs none: its operator has accepted the same restart of Consul. */
+async function mayRestartFromSnapshot(files: ServerFiles): Promise<boolean> {
+  return (isSupervised() && process.uptime() < snapshotMinutesMax * 60) || hasRecentSnapshot(files);
 }
 
 /** Raft names a snapshot TERM-INDEX-MILLISECONDS, and adds `.tmp` while it writes. */

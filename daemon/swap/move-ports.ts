@@ -32,18 +32,32 @@ import { reconnectText } from '../../migration/swap/swap-order.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
 import { done, passes, refusal, refusedCode, say } from './findings-text.ts';
 import { leaderFindings, prepareLeader } from './leadership.ts';
+import { debugConfig } from '../../compat/agent/debug-config.ts';
+import { nodeIdOf } from '../../migration/swap/inspect.ts';
+import { gatewayFacts } from '../gateway/gateway-facts.ts';
+import { packageVersion } from '../package-version.ts';
 
 export interface MoveOptions {
   readonly dryRun?: boolean;
   readonly force?: boolean;
   readonly undo?: boolean;
   readonly timeoutMs: number;
+  /** Of a container's supervisor. It resolves when the gateway has the ports. */
+  readonly restartBehind?: (electionHcl: string) => Promise<void>;
+}
+
+/** The `DebugConfig` that Consul's files give. */
+export function settingsOf({ consul }: ServerFiles): object {
+  return debugConfig(
+    consul,
+    gatewayFacts(() => consul, nodeIdOf(consul), packageVersion()),
+  );
 }
 
 /** How long the command waits for the gateways to join, and for the server before this one to be healthy. */
 const settleMsMax = 30_000;
 /** Autopilot asks the servers every 2 s, and waits 1 s for them. For so long it can show a server's health from before a restart. */
-const autopilotLagMs = 3000;
+export const autopilotLagMs = 3000;
 
 /**
  * `swap -take-ports`, and `swap -undo` on a server. It records the move and has Consul restarted; the gateway does the rest
@@ -91,7 +105,10 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
     await lasting(() => quorumProblem(consul), Math.min(options.timeoutMs, settleMsMax));
     const findProblem = async (): Promise<string | undefined> =>
       (await gatewaysProblem(files, undo)) ?? quorumProblem(consul);
-    const problem = await findProblem();
+    let problem = await findProblem();
+    // A container's move may follow another one at once, which autopilot does not show yet.
+    if (problem === undefined && options.restartBehind !== undefined && !files.gateway.bootstrap)
+      problem = await delay(autopilotLagMs).then(findProblem);
     const findings =
       problem === undefined
         ? await prepareLeader(files, undo ? 'behind' : 'front', findProblem)
@@ -102,6 +119,10 @@ export async function movePorts(files: ServerFiles, settings: object, options: M
     }
     record.sessions = sessions.map(sessionText);
     await delay(2 * idleMs);
+  }
+  if (options.restartBehind !== undefined) {
+    await options.restartBehind(quick);
+    return nameEndedSessions(files, goal);
   }
   if (hasUnits()) await restartConsul(goal, undo ? quick : flag);
   else if (consulPorts !== goal) return done(byHandText(files, flag, undo));

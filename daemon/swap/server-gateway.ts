@@ -23,6 +23,9 @@ import type { Log } from '../../src/io/host/logging.ts';
 import { EmptyServer, type Admission } from './empty-server.ts';
 import { Task } from '../../src/kernel/task.ts';
 import type { ServerHooks, ServerParts } from '../gateway/server-hooks.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
+import { autopilotLagMs } from './move-ports.ts';
+import { restartProblem } from './readiness.ts';
 
 const followMs = 1000;
 
@@ -47,6 +50,9 @@ export class ServerGateway implements ServerHooks {
   readonly #log: Log;
   #started: (ServerParts & { readonly follower: AgentFileFollower }) | undefined;
   #isConsulOff = false;
+  /** See readiness.ts. */
+  isReady = !isSupervised();
+  #unreadyMs = performance.now();
   readonly #empty: EmptyServer | undefined;
   readonly #onEnd: (end: Extract<Admission, { why: string }>) => void;
 
@@ -55,7 +61,12 @@ export class ServerGateway implements ServerHooks {
     this.#results = results;
     this.#onEnd = onEnd;
     this.#log = log;
-    this.machine = { hostname: hostname(), address: files.gateway.advertiseAddr };
+    const container = process.env['KUBERNETES_SERVICE_HOST'] ? 'kubernetes' : 'other';
+    this.machine = {
+      hostname: hostname(),
+      address: files.gateway.advertiseAddr,
+      ...(isSupervised() && { container }),
+    };
     this.#record = new SwapRecord(files.gateway);
     this.#empty = isWithoutConsul ? new EmptyServer(files, this.#record, log) : undefined;
     this.#ports = new ClientPorts({
@@ -73,6 +84,7 @@ export class ServerGateway implements ServerHooks {
     this.#tasks = [
       this.#task(() => this.#awaitAdmission(), 'the gateway cannot tell whether it may serve clients'),
       this.#task(() => this.#ports.look(), 'the client ports cannot be moved'),
+      this.#task(() => this.#becomeReady(), 'this server is not ready yet'),
       this.#task(() => this.#announce(), 'other datacenters cannot tell that this gateway has started'),
       this.#task(() => this.#follow(), "the gateway does not run all services and checks of Consul's agent"),
       this.#task(
@@ -111,7 +123,8 @@ export class ServerGateway implements ServerHooks {
     const ownFile = this.#files.gateway.loadOptions.paths.find((path) =>
       path.endsWith('grapevine-agent.hcl'),
     );
-    if (ownFile !== undefined && (statSync(ownFile).mode & 0o004) !== 0)
+    // In a container the file is mounted, and has only one user.
+    if (ownFile !== undefined && !isSupervised() && (statSync(ownFile).mode & 0o004) !== 0)
       this.#log.warn(
         { file: ownFile },
         "every user can read this file, which has the gossip key: give it the group of Consul's user, and mode 640",
@@ -127,7 +140,7 @@ export class ServerGateway implements ServerHooks {
     await this.#openSocket();
     await this.#ports.look();
     for (const task of this.#tasks) task.start();
-    if (this.#record.read() === 'joined')
+    if (this.#record.read() === 'joined' && !isSupervised())
       this.#log.info(
         {},
         'Consul has the client ports. When all servers have joined, run "grapevine swap -take-ports" on one at a time',
@@ -178,8 +191,29 @@ export class ServerGateway implements ServerHooks {
     this.#started?.takeOverWatches();
   }
 
+  recordOwnership(isSo: boolean): void {
+    this.#record.ownsData = isSo;
+  }
+
   recordUnneeded(isSo: boolean): void {
     this.#record.isConsulUnneeded = isSo;
+  }
+
+  async #becomeReady(): Promise<number> {
+    if (!isSupervised()) return Infinity;
+    if (!this.isReady) {
+      const { fleet } = must(this.#started);
+      const problem = await restartProblem(this.#files, fleet.port, this.state, this.#ports.consulIs);
+      if (problem !== undefined) {
+        this.#unreadyMs = performance.now();
+        throw new Error(problem);
+      }
+      this.isReady = performance.now() - this.#unreadyMs > autopilotLagMs;
+      if (this.isReady) this.#log.info({}, 'this server is ready, and another one may restart');
+    }
+    // The script of `migrate init` deletes that record, and waits until it is back.
+    this.#record.isReady = this.isReady;
+    return followMs;
   }
 
   /** Repeats until Consul has the key. */

@@ -1,13 +1,12 @@
-import { debugConfig } from '../../compat/agent/debug-config.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { blocks, type Finding } from '../../migration/swap/findings.ts';
 import type { Results } from '../../migration/swap/host.ts';
-import { nodeIdOf, startFindings } from '../../migration/swap/inspect.ts';
+import { startFindings } from '../../migration/swap/inspect.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { ownFileFindings } from '../../migration/swap/server/access-findings.ts';
 import { inspectServer, joinFindings } from '../../migration/swap/server/inspect-server.ts';
 import {
-  gossipPortOffset,
+  gossipEntries,
   loadServerFiles,
   socketOf,
   type ServerFiles,
@@ -17,17 +16,15 @@ import { userFindings } from '../../migration/swap/user.ts';
 import { notifyProblem } from '../../src/io/host/service-manager.ts';
 import { sqliteProblem } from '../../src/io/store/sqlite/open.ts';
 import { errorText } from '../../src/kernel/error-text.ts';
-import { gatewayFacts } from '../gateway/gateway-facts.ts';
 import { runAgent } from '../gateway/run-agent.ts';
 import { missingFile, startProblem } from '../gateway/start-problem.ts';
-import { packageVersion } from '../package-version.ts';
-import { isDiscovery } from '../../compat/cloud-join/arguments.ts';
 import { findConsulProcess } from '../../migration/swap/consul-process.ts';
 import { done, passes, refusal, refusedCode } from './findings-text.ts';
 import { askToFound } from './found.ts';
-import { movePorts, type MoveOptions } from './move-ports.ts';
+import { movePorts, settingsOf, type MoveOptions } from './move-ports.ts';
 import { ServerGateway } from './server-gateway.ts';
 import { recordArguments } from '../../migration/swap/unit-arguments.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
 
 // The swap of one of Consul's servers.
 //
@@ -46,16 +43,15 @@ export async function swapServer(
   const files = await loadServerFiles(config.loadOptions);
   if (options.found === true) return askToFound(files, options);
   const { consul, gateway } = files;
-  const settings = debugConfig(
-    consul,
-    gatewayFacts(() => consul, nodeIdOf(consul), packageVersion()),
-  );
+  const settings = settingsOf(files);
   const record = new SwapRecord(gateway);
   const isFirst = record.read() === undefined;
   const isWithoutConsul = isFirst ? await isConsulSilent(files) : record.read() === 'consul-off';
   const ofFile = ownFileFindings(files, !isWithoutConsul);
   // Once clients depend on the gateway, it starts whatever has become of Consul.
   if (!undo && (record.read() ?? 'joined') === 'joined' && !passes(ofFile, force)) return refusedCode;
+  if ((undo || takePorts) && isSupervised())
+    return refusal('this container moves its ports by itself. To return to Consul, see docs/containers.md');
   if (undo || takePorts) return movePorts(files, settings, options);
   if (await isListening({ path: socketOf(files) })) return done('The gateway of this server runs already.');
   if (!passes(userFindings(consul, record.file), force)) return refusedCode;
@@ -100,19 +96,11 @@ async function isConsulSilent({ consul, front, behind }: ServerFiles): Promise<b
 
 /** The gateway's own file names the servers of the day of the migration, and Consul's files name those of today. */
 function joiningOnly({ consul, gateway }: ServerFiles): AgentConfig {
-  const ofConsul = consul.join.retryJoin.map((entry) =>
-    isDiscovery(entry)
-      ? entry
-      : entry.replace(
-          /^(\[.*\]|[^:]*):(\d+)$/,
-          (_, host, port) => `${host}:${Number(port) + gossipPortOffset}`,
-        ),
-  );
   return {
     ...gateway,
     bootstrap: false,
     bootstrapExpect: 0,
-    join: { ...gateway.join, retryJoin: [...new Set([...gateway.join.retryJoin, ...ofConsul])] },
+    join: { ...gateway.join, retryJoin: [...new Set([...gateway.join.retryJoin, ...gossipEntries(consul)])] },
     migration: { ...gateway.migration, sources: [] },
   };
 }

@@ -10,7 +10,7 @@ import {
   type Agents,
   type Reading,
 } from '../consul/read/inventory.ts';
-import { agentSelfOf, hasImageDataDir } from '../consul/rules/agent-settings.ts';
+import { agentSelfOf } from '../consul/rules/agent-settings.ts';
 import { uncopiedText, type UncopiedKeys } from '../consul/rules/uncopied-keys.ts';
 import type { GateFinding } from '../gate.ts';
 import { namingCatalog, type Mark } from '../ports/naming.ts';
@@ -42,7 +42,8 @@ export async function readLeftBehind(context: SourceContext, view?: RowView): Pr
     return { agents, serverServices, mesh };
   const [datacenters, body] = await Promise.all([readDatacenters(consul), read(consul, '/v1/agent/self')]);
   const self = body.ok ? agentSelfOf(body.value.toString()) : undefined;
-  if (self !== undefined && hasImageDataDir(self.fields)) return { agents, serverServices, mesh };
+  // Bitnami's image cannot be swapped.
+  if (String(self?.fields('DataDir')).startsWith('/bitnami/')) return { agents, serverServices, mesh };
   const isAlone = datacenters.ok && datacenters.value.length === 1;
   const fitsInPlace = isAlone && [1, 3, 5].includes(agents.value.servers.length) && mesh.found.length === 0;
   return { agents, serverServices, mesh, fitsInPlace };

@@ -25,7 +25,7 @@ export function judgeSwappedServers(answers: SwappedServers = []): GateFinding |
   if (answers.length === 0) return undefined;
   const left = answers.flatMap((each) => (each.ok && !each.reply.hasPorts ? each.member.nodeName : []));
   if (left.length > 0) {
-    const detail = `Consul still has the client ports of ${left.join(', ')}: run "sudo grapevine swap -take-ports" on each, one at a time`;
+    const detail = `Consul still has the client ports of ${left.join(', ')}: run "sudo grapevine swap -take-ports" on each, one at a time. A container does that by itself, and its log says what it waits for`;
     return { state: 'red', detail };
   }
   const problems = (mark: Mark): readonly string[] =>

@@ -6,7 +6,7 @@ import { serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import { isServing, probePath } from '../consul/http/address-health.ts';
 import { decodeObject } from '../consul/read/decode.ts';
-import { isFinishedWithSessions, isOver } from '../ports/is-over.ts';
+import { isFinishedWithSessions, isOver, ownsData } from '../ports/is-over.ts';
 import type { ConsulContext, MigrationPart } from '../ports/parts.ts';
 import { followsConsul, type SwappedServer } from '../ports/swapped-server.ts';
 import type { PartsStatus } from '../status.ts';
@@ -62,6 +62,7 @@ export class LocalConsul implements MigrationPart<PartsStatus['server']> {
   }
 
   #leave(): number {
+    this.#server.recordOwnership(ownsData(this.#context.phases));
     if (followsConsul(this.#server.state) && this.#isIndependent) this.#server.advance('final');
     return followsConsul(this.#server.state) ? probeMs : Infinity;
   }

@@ -74,20 +74,23 @@ function asksForCertificate(fields: Fields): boolean {
   return fields('ServerMode') === true && names.some((name) => fields(name) === true);
 }
 
-function fileLines(
+/** `where` and `ownPeers` are for containers, whose addresses change. */
+export function fileLines(
   { gossipKey, token }: Basis,
   { name, site }: Datacenter,
   wan: readonly WanServer[],
+  where = '/etc/grapevine-agent.hcl',
+  ownPeers?: readonly string[],
 ): readonly string[] {
   const isFederated = wan.length > 0;
   // A gateway joins an address at its own port. So a run in another datacenter, which cannot see these ports, writes the same file.
   const isOnePort = new Set(site.servers.map(({ gossipPort }) => gossipPort)).size === 1;
-  const peers = site.servers.map((server) =>
-    isFederated && isOnePort ? server.address : gossipAddress(server),
-  );
+  const peers =
+    ownPeers ??
+    site.servers.map((server) => (isFederated && isOnePort ? server.address : gossipAddress(server)));
   const abroad = wan.filter(({ datacenter }) => datacenter !== name).map(gossipAddress);
   return [
-    `# /etc/grapevine-agent.hcl on each of Consul's servers${isFederated ? ` in ${name}` : ''}. It has secrets, and belongs on no other machine.`,
+    `# ${where} on each of Consul's servers${isFederated ? ` in ${name}` : ''}. It has secrets, and belongs on no other machine.`,
     ...(isFederated ? [`datacenter       = "${name}"`] : []),
     'server           = true',
     'bootstrap        = false',
@@ -100,7 +103,7 @@ function fileLines(
   ];
 }
 
-function gossipAddress({ address, gossipPort }: Member): string {
+export function gossipAddress({ address, gossipPort }: Member): string {
   return gossipPort === undefined ? address : joinHostPort(address, gossipPort + gossipPortOffset);
 }
 

@@ -2,7 +2,15 @@ import { autopilotDefaults, type Autopilot } from '../../compat/wire/autopilot.t
 import { closingPortsText } from './closing-ports.ts';
 import { uncopiedState } from '../consul/read/uncopied-state.ts';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  writeFileSync,
+} from 'node:fs';
 import { isIP } from 'node:net';
 import { basename, dirname, join, resolve } from 'node:path';
 import { z } from 'zod';
@@ -14,28 +22,35 @@ import { agentSelfOf, apiPortsOf, cautionsOf, type AgentSelf } from '../consul/r
 import type { Api } from '../../compat/client/api.ts';
 import { agentApi, readerOf } from '../swap/agent-api.ts';
 import { meshFederationFindings, readSite, readWan, type Member, type Site } from '../swap/server/site.ts';
-import { checkThisServer, containerText, findThisServer, readOnlyText } from './this-server.ts';
+import { checkThisServer, findThisServer, isInContainer, readOnlyText } from './this-server.ts';
 import { addRegions } from './add-regions.ts';
 import { cpuLines, measureCpu } from './cpu-room.ts';
 import { siteText, readFarSites, unknownDistances } from './far-hosts.ts';
 import { claimGossipKey, readOthers, type OtherDatacenter } from './federation.ts';
-import { inPlace, type Federation } from './in-place.ts';
+import { fileLines, inPlace, type Federation } from './in-place.ts';
 import { ensureMigrationToken } from './migration-token.ts';
 import { printedStep, withoutAddress, type PrintedStep, type Runner } from './printed-steps.ts';
 import { commandsWith, isPlainAddress, scriptsOf } from './scripts.ts';
 import { separate, type SeparateBasis } from './separate.ts';
 import type { Basis, Region, Way } from './way.ts';
 import { joinHostPort } from '../../src/kernel/host-port.ts';
+import { containerProblem, devText, findPlatform } from './containers.ts';
+import { mountedFile } from './container-image.ts';
+import { gatewayDirectory } from '../swap/container.ts';
 
 export interface InitOptions extends ClientFlags {
   readonly directory: string;
   /** Empty: in place. */
   readonly regions: readonly Region[];
+  /** Grapevine's, of this release. */
+  readonly image: string;
 }
 
 export interface Made {
   readonly files: readonly string[];
-  readonly steps: readonly PrintedStep[];
+  readonly steps: readonly (Pick<PrintedStep, 'text' | 'commands'> & Partial<PrintedStep>)[];
+  /** Whether Consul's containers get a new image, so that no machine needs Grapevine's package. */
+  readonly isInContainers?: boolean;
   /** Empty where Consul does not run as consul.service. */
   readonly scripts: readonly string[];
   /** What is left to type with the scripts, in its order. */
@@ -89,6 +104,10 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     throw new StartupError(
       'a gateway responds at that address, so the migration has begun. New files would have another gossip key. After "migrate finish", -region adds a region',
     );
+  if ('grapevine' in body.Stats && String(self.fields('DataDir')) === join('/consul/data', gatewayDirectory))
+    throw new StartupError(
+      'these containers run the image with Grapevine already. Go on with "grapevine migrate run" (docs/runbook.md#in-containers)',
+    );
   const planned = options.regions.flatMap(({ addresses }) => addresses);
   const [site, datacenter] = [
     forSsh(await readSite(consul), planned, say),
@@ -103,12 +122,17 @@ export async function init(options: InitOptions, say: (line: string) => void): P
       `only a server knows the other datacenters' servers: point -http-addr at one, such as ${site.servers[0]?.address}`,
     );
   const here = 'grapevine' in body.Stats ? undefined : await findThisServer(self);
-  const container = containerText(self, here);
+  const isContained = isInContainer(self, here);
+  if (isContained && regions.length === 0 && self.fields('DevMode') === true) {
+    say(devText);
+    return { files: [], steps: [], scripts: [], commands: [] };
+  }
+  const container = isContained ? containerProblem(self.fields, others.length > 0) : undefined;
   const against = [
     ...[...site.findings, ...meshFederationFindings(self.fields)].flatMap(({ level, text }) =>
       level === 'note' ? [] : text,
     ),
-    ...[container, readOnlyText(here)].filter((text) => text !== undefined),
+    ...[isContained ? container : readOnlyText(here)].filter((text) => text !== undefined),
   ];
   for (const each of [{ name: datacenter, site }, ...others])
     if (each.site !== undefined)
@@ -129,6 +153,7 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     );
 
   const reached = regions.length === 0 ? undefined : await findSources(options, self, site);
+  const inContainers = isContained && reached === undefined ? await findPlatform(self.fields) : undefined;
   const keyFile = resolve(directory, 'gossip.key');
   const gossipKey = existsSync(keyFile)
     ? readFileSync(keyFile, 'utf8').trim()
@@ -159,6 +184,23 @@ export async function init(options: InitOptions, say: (line: string) => void): P
     gossipKey,
     token: made?.secret ?? '',
   };
+  if (inContainers !== undefined) {
+    const { files, steps, warnings } = inContainers({
+      ...basis,
+      grapevineImage: options.image,
+      flags: connectionFlags(options),
+      serverFile: (peers) => fileLines(basis, { name: datacenter, site }, [], mountedFile, peers),
+    });
+    for (const { path, lines, mode } of files) say(writeOnce(path, `${lines.join('\n')}\n`, mode));
+    const paths = files.map(({ path }) => path);
+    for (const line of [
+      ...warnings,
+      closingPortsText(self.fields),
+      ...(await uncopiedLines(consul, self, paths, false)),
+    ])
+      say(`Warning: ${line}.`);
+    return { files: paths, steps, scripts: [], commands: [], isInContainers: true };
+  }
   const way =
     reached === undefined
       ? inPlace(
@@ -174,34 +216,19 @@ export async function init(options: InitOptions, say: (line: string) => void): P
           flags: withoutAddress(connectionFlags(options)),
           abroad: otherGateways(directory, datacenter),
         });
-  const runner: Runner =
-    container !== undefined
-      ? { kind: 'container' }
-      : here?.supervisor === undefined
-        ? { kind: 'systemd' }
-        : { kind: 'supervisor', name: here.supervisor, user: here.user, flags: here.flags };
+  const runner: Runner = isContained
+    ? { kind: 'container' }
+    : here?.supervisor === undefined
+      ? { kind: 'systemd' }
+      : { kind: 'supervisor', name: here.supervisor, user: here.user, flags: here.flags };
   const result = written(
     { ...way, warnings: reached ? cautionsOf(self.departures) : [closingPortsText(self.fields)] },
     runner,
     reached ? join(directory, datacenter) : directory,
     made?.accessor,
   );
-  // In place the gateways read Consul's files.
-  const ofFiles = Object.entries(autopilotDefaults).map(([field, value]) => [
-    field,
-    self.fields(`Autopilot${field}`) ?? value,
-  ]);
-  for (const line of await uncopiedState(
-    readerOf(consul),
-    reached ? autopilotDefaults : (Object.fromEntries(ofFiles) as Autopilot),
-  ))
+  for (const line of await uncopiedLines(consul, self, result.files, reached !== undefined))
     say(`Warning: ${line}.`);
-  const hasSettings = (await consul.statusOf(`/v1/kv/${settingsPrefix}?keys&separator=/`)) === 200;
-  if (
-    hasSettings &&
-    !result.files.some((path) => readFileSync(path, 'utf8').includes('small_index_prefixes'))
-  )
-    say(`Warning: ${smallIndexesAdvice}.`);
   for (const { name, against: reasons } of reached ? [] : others)
     if (reasons.length > 0)
       say(
@@ -224,6 +251,27 @@ export async function init(options: InitOptions, say: (line: string) => void): P
   ]);
   for (const line of lines) say(line);
   return { ...result, isRefused };
+}
+
+/** What the gateways do not take over by themselves. */
+async function uncopiedLines(
+  consul: Api,
+  { fields }: AgentSelf,
+  files: readonly string[],
+  isSeparate: boolean,
+): Promise<readonly string[]> {
+  // In place the gateways read Consul's files.
+  const ofFiles = Object.entries(autopilotDefaults).map(([field, value]) => [
+    field,
+    fields(`Autopilot${field}`) ?? value,
+  ]);
+  const lines = await uncopiedState(
+    readerOf(consul),
+    isSeparate ? autopilotDefaults : (Object.fromEntries(ofFiles) as Autopilot),
+  );
+  const hasSettings = (await consul.statusOf(`/v1/kv/${settingsPrefix}?keys&separator=/`)) === 200;
+  const isNamed = files.some((path) => readFileSync(path, 'utf8').includes('small_index_prefixes'));
+  return hasSettings && !isNamed ? [...lines, smallIndexesAdvice] : lines;
 }
 
 /** Any host can write its address into Consul's catalog, and the steps give it to ssh. @throws StartupError */
@@ -319,5 +367,7 @@ function writeOnce(path: string, text: string, mode = 0o600): string {
       : `Warning: kept ${path}, which differs from what this run would write. To replace it, delete it and repeat this command.`;
   mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
   writeFileSync(path, text, { flag: 'wx', mode, flush: true });
+  // The umask may have taken from it.
+  chmodSync(path, mode);
   return `Wrote ${path}.`;
 }

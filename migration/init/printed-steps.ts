@@ -248,8 +248,7 @@ function swapHosts({ hosts, file }: StepOf<'swap-hosts'>, runner: Runner): Print
     return {
       text:
         `Replace the hosts' agents, one at a time. Stop Consul's container, and start Grapevine's image with the same files and command, and with ${file} ` +
-        `in /consul/config. That ends the host's sessions, and its programs must register again. For Kubernetes, see "Migrate on Kubernetes" in ` +
-        'docs/install.md. For a host with consul.service, see "With systemd" in docs/light-agents.md.',
+        `in /consul/config. That ends the host's sessions, and its programs must register again. For a host with consul.service, see docs/light-agents.md.`,
       commands: [],
     };
   if (runner.kind === 'supervisor')

@@ -52,12 +52,9 @@ export async function findThisServer({ isServer, fields }: AgentSelf): Promise<T
   };
 }
 
-/** Why Consul counts as run by a container. From outside, only the data directory of its image tells. */
-export function containerText({ fields }: AgentSelf, here: ThisServer | undefined): string | undefined {
-  if (here !== undefined) return here.isInContainer ? 'Consul runs in a container' : undefined;
-  return hasImageDataDir(fields)
-    ? 'Consul has the data directory of its container image (if it runs in no container, repeat this command on a server)'
-    : undefined;
+/** From outside, only the data directory of Consul's image tells. */
+export function isInContainer({ fields }: AgentSelf, here: ThisServer | undefined): boolean {
+  return here?.isInContainer ?? hasImageDataDir(fields);
 }
 
 /** Why this server cannot get the units of a swap. */

@@ -25,7 +25,12 @@ export async function finishAdvice(
     // A secondary's Consul asks its primary about tokens, and any Consul forwards requests to the others.
     ...(needing.length > 0
       ? keepAdvice(needing)
-      : [`Consul can be turned off${isFederated ? ' in all datacenters' : ''}.`, ...turnOffAdvice(servers)]),
+      : [
+          `Consul can be turned off${isFederated ? ' in all datacenters' : ''}.`,
+          ...(gateways.some(({ status }) => status?.parts?.server?.container)
+            ? [containerAdvice]
+            : turnOffAdvice(servers)),
+        ]),
   ];
 }
 
@@ -42,6 +47,9 @@ function keepAdvice(needing: readonly DatacenterRow[]): readonly string[] {
       : []),
   ];
 }
+
+const containerAdvice =
+  "Each container now ends its Consul by itself. Keep the new image and the gateway's file. The old image no longer starts on a server's volume.";
 
 /** How to end Consul on swapped servers. */
 function turnOffAdvice(addresses: readonly string[]): readonly string[] {

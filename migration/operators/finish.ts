@@ -7,6 +7,7 @@ import { subjectsOf, subjectText } from './run-steps.ts';
 import type { StepRunner } from './step-runner.ts';
 import { systemClock } from '../../src/io/host/clock.ts';
 import { lastingSkips } from '../ports/is-over.ts';
+import { grpcUsersText } from '../consul/rules/helm-chart.ts';
 
 /** Sessions move within a second or two of the last step. */
 const sessionsMsMax = 30_000;
@@ -48,6 +49,8 @@ export async function finish(
     });
   await judgeGates();
 
+  if (before.gateways.some(({ status }) => status?.parts?.server?.container === 'kubernetes'))
+    runner.say(`Warning: ${grpcUsersText}.`);
   const subjects = subjectsOf(rules, [], undefined);
   if (hasAcls || rules.some(({ phase }) => phase !== 'final')) await runner.confirm('final', subjects);
   // The question may have waited for hours, and the import ends the rollback.

@@ -14,6 +14,7 @@ import { gatewayNodePrefix } from '../consul/rules/gateway-names.ts';
 import { nameAtConsul } from '../consul/rules/gateway-nodes.ts';
 import { checksOfSession, sessionChecksForm } from '../consul/rules/session-checks.ts';
 import type { ConsulContext } from '../ports/parts.ts';
+import { ownsData } from '../ports/is-over.ts';
 
 // What `grapevine swap` asks about its host. The host's own token may not read it at Consul, so a gateway does.
 
@@ -27,6 +28,8 @@ export interface HostFacts {
   readonly node: string;
   /** Of the catalog. Null: it has no rule. */
   readonly phase: Phase | null;
+  /** Whether the gateways own any keys or the catalog. Release 0.9 leaves it out. */
+  readonly ownsData?: boolean;
   /** Null: Consul does not tell. */
   readonly consul: {
     /** Whether Consul counts its agent of this name as alive. */
@@ -80,7 +83,8 @@ export async function readHostFacts(
       readApiSettings(consul),
     ]);
   const phase = phases.catalog?.phase ?? null;
-  if (agent === undefined || shown === undefined || !sessions.ok) return { node, phase, consul: null };
+  const ofGateways = { node, phase, ownsData: ownsData(phases) };
+  if (agent === undefined || shown === undefined || !sessions.ok) return { ...ofGateways, consul: null };
   const ownSessions = sessionsOfNode(gateway.view, node).map((row) => sessionValue(row).name);
   const existing = agent.node?.raw ?? {};
   const own = { node, id: stringOf(existing, 'ID'), address: stringOf(existing, 'Address') };
@@ -99,8 +103,7 @@ export async function readHostFacts(
   const statusOf = (checks: typeof agent.checks): Readonly<Record<string, string>> =>
     Object.fromEntries([...checks].map(([id, { raw }]) => [id, stringOf(raw, 'Status')]));
   return {
-    node,
-    phase,
+    ...ofGateways,
     consul: {
       isAgentAlive: statusOf(agent.checks)['serfHealth'] === 'passing',
       sessions: sessions.value.map(nameOf),

@@ -1,5 +1,5 @@
 import { getAcl } from '../../src/state/acl/values.ts';
-import { clientRules } from '../../src/state/migration/phases.ts';
+import { authorityOf, clientRules } from '../../src/state/migration/phases.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import type { PartContext, Phases } from './parts.ts';
@@ -8,6 +8,11 @@ import type { PartContext, Phases } from './parts.ts';
 export function isOver({ rules }: Pick<Phases, 'rules'>): boolean {
   const all = clientRules(rules);
   return all.some(({ of }) => of === 'catalog') && all.every(({ phase }) => phase === 'final');
+}
+
+/** Whether the gateways own any keys or the catalog, so that Consul alone would serve outdated data. */
+export function ownsData({ rules }: Pick<Phases, 'rules'>): boolean {
+  return clientRules(rules).some(({ phase }) => authorityOf(phase) === 'here');
 }
 
 /** Whether the migration is over and needs Consul's ACLs no more, so that Consul may be gone. */

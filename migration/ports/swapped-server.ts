@@ -14,15 +14,24 @@ export function followsConsul(state: SwapState): boolean {
   return state !== 'final' && state !== 'consul-off';
 }
 
+export interface ServerMachine {
+  readonly hostname: string;
+  readonly address: string;
+  /** Set if a container's supervisor swaps the server, and ends its Consul. */
+  readonly container?: 'kubernetes' | 'other';
+}
+
 /** A gateway on the machine of a Consul server, as the migration sees it. */
 export interface SwappedServer {
   readonly state: SwapState;
-  readonly machine: { readonly hostname: string; readonly address: string };
+  readonly machine: ServerMachine;
   /** The IDs of what the gateway's agent runs. */
   registered(): Readonly<Record<'services' | 'checks', readonly string[]>>;
   /** Runs a change of both agents. Consul's files are not copied meanwhile. */
   changing<T>(change: () => Promise<T>): Promise<T>;
   advance(state: 'final' | 'consul-off'): void;
+  /** Records whether the gateways own keys or the catalog. */
+  recordOwnership(isSo: boolean): void;
   /** Records whether all datacenters are done with Consul. */
   recordUnneeded(isSo: boolean): void;
 }

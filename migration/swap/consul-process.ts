@@ -44,7 +44,11 @@ export function findConsulProcess(config: GossipAddress): Result<ConsulProcess, 
 /** The agent's limit of open files, or Linux's default if the agent does not run. */
 export function consulFilesMax(config: AgentConfig): number {
   const found = findConsulProcess(config);
-  const limits = found.ok ? textOf(`/proc/${found.value.pid}/limits`) : '';
+  return filesMaxOf(found.ok ? found.value.pid : undefined);
+}
+
+export function filesMaxOf(pid: number | undefined): number {
+  const limits = pid === undefined ? '' : textOf(`/proc/${pid}/limits`);
   return Number(/^Max open files +(\d+)/m.exec(limits)?.[1] ?? 1024);
 }
 

@@ -86,13 +86,13 @@ function withJoined(config: AgentConfig, found: Found, isWanted: (host: string) 
   return { ...found, gateways: [...new Set([...found.gateways, ...more])] };
 }
 
-const joinEntries = ({ join: peers }: AgentConfig): readonly string[] => [
+export const joinEntries = ({ join: peers }: AgentConfig): readonly string[] => [
   ...peers.retryJoin,
   ...peers.startJoin,
 ];
 
 /** `10.0.0.1` for `10.0.0.1:8301`, and `fd00::1` for `[fd00::1]:8301`. */
-const hostOf = (entry: string): string =>
+export const hostOf = (entry: string): string =>
   /^\[(.*)\]/.exec(entry)?.[1] ?? entry.replace(/^([^:]*):\d+$/, '$1');
 
 /** The RPC addresses that Consul's servers would have on the machines of `retry_join`. @throws StartupError */

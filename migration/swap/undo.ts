@@ -20,6 +20,7 @@ import { canStartConsul, returnHost } from './server/consul-units.ts';
 import { isSwapped, progressFile } from './take-over.ts';
 import { lastRunFile } from '../../compat/agent/last-run.ts';
 import { argumentsOf, openFiles, processIds, signal } from './processes.ts';
+import type { AgentTokens } from '../../compat/acl/agent-tokens.ts';
 
 // An undo gives a host back to Consul's agent. Under systemd it mirrors a swap with -keep-node, so Consul sees only a restart of its
 // agent, and the host keeps its node, its sessions and its locks:
@@ -126,6 +127,16 @@ async function giveBack(
       `If "grapevine members" still lists ${config.nodeName}, run "grapevine force-leave ${config.nodeName}".`,
     );
   return lines;
+}
+
+/** Writes the registrations of a light agent that has ended for Consul's agent. The host stays swapped. @throws StartupError */
+export async function writeForConsul(config: AgentConfig, tokens: AgentTokens): Promise<void> {
+  const store = await openStore(config, 0, []);
+  try {
+    writeConsulFiles(config, registrationsIn(store, config, nodeToken(tokens)), Date.now());
+  } finally {
+    store.close();
+  }
 }
 
 /**

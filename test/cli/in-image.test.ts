@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { loadInImage } from '../../cli/agent/in-image.ts';
+import { loadInImage } from '../../cli/container/in-image.ts';
 import { noOptions } from '../../compat/config/load-options.ts';
 import { renderProblems } from '../../compat/config/problems.ts';
 import { projectRoot, runCommand } from '../support/agent-process.ts';
@@ -80,11 +80,11 @@ describeNeeding(['Linux'], 'the data directory of an agent in the image', () => 
 describeNeeding(['Linux'], "the image's entry point", () => {
   /** The programs print their name, their arguments, and local.json. */
   async function enter(args: readonly string[], env: Readonly<Record<string, string>> = {}): Promise<string> {
-    mkdirSync(join(place, 'config'));
+    mkdirSync(join(place, 'config'), { recursive: true });
     for (const name of ['grapevine', 'consul'])
       write(name, `#!/bin/sh\necho ${name} "$@" $(cat ${place}/config/* 2>/dev/null)`);
     const PATH = [place, dirname(process.execPath), process.env['PATH']].join(':');
-    const ran = await runCommand(join(projectRoot(), 'bin/docker-entrypoint.sh'), args, {
+    const ran = await runCommand(join(projectRoot(), 'dist/bin/docker-entrypoint.js'), args, {
       env: { PATH, CONSUL_CONFIG_DIR: join(place, 'config'), ...env },
     });
     return `${ran.code} ${ran.stdout}${ran.stderr}`.replaceAll(place, '').trim();
@@ -100,6 +100,22 @@ describeNeeding(['Linux'], "the image's entry point", () => {
   ])('runs %j with CONSUL_LOCAL_CONFIG in the directory', async (args, expected) => {
     expect(await enter(args, { CONSUL_LOCAL_CONFIG: '{"a":"b"}' })).toBe(`0 ${expected} {"a":"b"}`);
   });
+
+  test("gives the site's Consul the flags that HashiCorp's image gives it", async () => {
+    const env = { GRAPEVINE_CONSUL: '/consul' };
+    expect(await enter(['agent', '-server'], env)).toBe(
+      '0 grapevine agent -data-dir=/consul/data -config-dir=/config -server',
+    );
+    expect(await enter(['consul', 'agent', '-server'], env)).toBe('0 consul agent -server');
+  });
+
+  test.each([['-config-dir=@/config/'], ['--config-dir', '@/config']])(
+    'names no directory twice after %s',
+    async (...flags) => {
+      const said = await enter(['agent', ...flags.map((each) => each.replace('@', place))]);
+      expect(said.match(/config-dir/g)).toHaveLength(1);
+    },
+  );
 
   test("puts the addresses of interfaces before the user's flags", async () => {
     expect(

@@ -19,7 +19,7 @@ describeNeeding(['git'], 'a checkout with the settings of Git for Windows', () =
     const files = git('ls-files', '-z').split('\0').filter(Boolean);
     const differs = (file: string): boolean =>
       !readFileSync(join(cwd, 'true', file)).equals(readFileSync(join(cwd, 'false', file)));
-    expect(files).toContain('bin/docker-entrypoint.sh');
+    expect(files).toContain('bin/consul-unit.sh');
     expect(files.filter(differs)).toEqual([]);
   });
 });

@@ -123,7 +123,7 @@ describe('the Dockerfile', () => {
       'ln -s /grapevine/dist/bin/grapevine.js /usr/local/bin/grapevine',
     );
     expect(copiesFromContext(imageStage)).toContainEqual(['package.json', 'package.json']);
-    expect(execForm(textOf(imageStage, 'ENTRYPOINT'))).toEqual(['docker-entrypoint.sh']);
+    expect(execForm(textOf(imageStage, 'ENTRYPOINT'))).toEqual(['tini', '--', 'docker-entrypoint.sh']);
     expect(textOf(imageStage, 'USER')).toBe('node');
   });
 

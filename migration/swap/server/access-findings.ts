@@ -6,6 +6,7 @@ import { textOf } from '../processes.ts';
 import type { Self } from '../running-agent.ts';
 import { isReached, openings, safeAccessText } from './openings.ts';
 import { connectionsBehind, type ServerFiles } from './server-files.ts';
+import { isSupervised } from '../container.ts';
 
 // After the swap of a server nobody may do more than before, and hosts must be able to attach.
 
@@ -28,7 +29,7 @@ export function ownFileFindings({ consul, gateway }: ServerFiles, hasConsul = tr
       blocks(
         `the gateway has Consul's gossip key, with which any host could join and read all data: use the key of "grapevine migrate init"`,
       ),
-    isInside && blocks("the gateway's data_dir must be outside Consul's"),
+    isInside && !isSupervised() && blocks("the gateway's data_dir must be outside Consul's"),
     ...misplaced.map((file) =>
       blocks(`Consul would not start with ${file}: move it to /etc/grapevine-agent.hcl`),
     ),

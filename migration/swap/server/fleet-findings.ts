@@ -5,6 +5,7 @@ import type { StatusBody } from '../../status.ts';
 import { blocks, loses, note, type Finding } from '../findings.ts';
 import type { Api } from '../../../compat/client/api.ts';
 import type { ServerFiles } from './server-files.ts';
+import { isSupervised } from '../container.ts';
 
 // Whether the other servers allow a restart of this server's Consul.
 
@@ -41,8 +42,9 @@ export async function quorumProblem(consul: Api): Promise<string | undefined> {
  */
 export function otherMoveProblem({ gateways }: StatusBody, own: string): string | undefined {
   const problems = gateways.flatMap(({ name, status }) => {
-    const { state, isConsulServing = true } = status?.parts?.server ?? {};
+    const { state, container, isConsulServing = true } = status?.parts?.server ?? {};
     if (name === own) return [];
+    if (state === 'to-gateway' && container !== undefined) return `the ports of ${name} are being moved`;
     if (state === 'to-gateway' || state === 'to-consul')
       return `the ports of ${name} are being moved: let "grapevine swap ${state === 'to-gateway' ? '-take-ports' : '-undo'}" end there, or repeat it`;
     return isConsulServing ? [] : `Consul does not serve on ${name}`;
@@ -60,7 +62,7 @@ export async function fleetProblem(
     const joined = status.gateways.filter((each) => each.status?.parts?.server !== undefined);
     const expected = config.bootstrapExpect || 1;
     if (joined.length < expected)
-      return `${joined.length} of ${expected} gateways have joined: run "sudo systemctl start grapevine-agent" on every server, and let them reach each other on port ${config.ports.serfLan}, by TCP and UDP`;
+      return `${joined.length} of ${expected} gateways have joined: ${isSupervised() ? 'start the new image' : 'run "sudo systemctl start grapevine-agent"'} on every server, and let them reach each other on port ${config.ports.serfLan}, by TCP and UDP`;
     const groups = await gateway.checked(
       '/v1/grapevine/groups',
       z.array(z.object({ FailureTolerance: z.number() })),
@@ -68,10 +70,10 @@ export async function fleetProblem(
     if (expected > 1 && !groups.some(({ FailureTolerance }) => FailureTolerance >= (expected - 1) / 2))
       return 'the gateways are no complete group: all need the same grapevine.region';
     if (status.source === null || joined.some((each) => each.status?.known !== true))
-      return 'the gateways have not begun the migration: "journalctl -u grapevine-agent" says why';
+      return `the gateways have not begun the migration: ${isSupervised() ? 'their log' : '"journalctl -u grapevine-agent"'} says why`;
     return otherMoveProblem(status, config.nodeName);
   } catch (error) {
-    return `the gateway of this server does not respond, and "sudo systemctl start grapevine-agent" starts it: ${errorText(error)}`;
+    return `the gateway of this server does not respond${isSupervised() ? '' : ', and "sudo systemctl start grapevine-agent" starts it'}: ${errorText(error)}`;
   }
 }
 

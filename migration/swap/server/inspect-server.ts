@@ -192,7 +192,7 @@ async function processFindings({ consul }: ServerFiles): Promise<readonly Findin
   if (!found.ok) return [blocks(found.error)];
   const { restarter } = await supervisionOf(found.value.pid);
   return restarter === 'its container runtime'
-    ? [blocks('Consul runs in a container, which needs separate gateways')]
+    ? [blocks('Consul runs in a container, which swaps itself with the image of "grapevine migrate init"')]
     : [];
 }
 

@@ -14,6 +14,8 @@ import { nodeIdOf } from '../inspect.ts';
 import { textOf } from '../processes.ts';
 import { stateDirectory } from '../unit-arguments.ts';
 import { joinHostPort } from '../../../src/kernel/host-port.ts';
+import { gatewayDirectory, isSupervised } from '../container.ts';
+import { isDiscovery } from '../../../compat/cloud-join/arguments.ts';
 
 // A swapped server has two configurations. Consul's is that of its files. The gateway's is derived from it, and the gateway's own
 // file, which has a block `grapevine` or `migration`, overrides the result.
@@ -53,7 +55,7 @@ export async function loadServerFiles(options: LoadOptions): Promise<ServerFiles
   const behind = {
     scheme: front.scheme,
     host: behindHost(consul, front),
-    port: front.port + (front.port > 55_535 ? -10_000 : 10_000),
+    port: behindPort(front.port),
   };
   const own = gatewayDefaults(consul, behind);
   const inherit = (given: Fragment): Fragment => {
@@ -61,6 +63,23 @@ export async function loadServerFiles(options: LoadOptions): Promise<ServerFiles
     return mergeFragments(mergeFragments(Object.fromEntries(kept), own), sourceTls(given, behind));
   };
   return { consul, gateway: await load({ ...options, swappedServer: inherit }), front, behind };
+}
+
+/** Consul's `retry_join`, with the gateways' ports. */
+export function gossipEntries({ join: { retryJoin } }: AgentConfig): string[] {
+  return retryJoin.map((entry) =>
+    isDiscovery(entry)
+      ? entry
+      : entry.replace(
+          /^(\[.*\]|[^:]*):(\d+)$/,
+          (_, host, port) => `${host}:${Number(port) + gossipPortOffset}`,
+        ),
+  );
+}
+
+/** Consul's port on loopback, once the gateway has this one. */
+export function behindPort(port: number): number {
+  return port + (port > 55_535 ? -10_000 : 10_000);
 }
 
 export function urlOf({ scheme, host, port }: ApiAddress): string {
@@ -135,8 +154,11 @@ function behindHost(
 function gatewayDefaults(consul: AgentConfig, behind: ApiAddress): Fragment {
   const beside = `${resolve(consul.dataDir ?? '')}-grapevine`;
   const { serfLan, serfWan } = consul.ports;
+  const onMachine = existsSync(stateDirectory) && !existsSync(beside) ? stateDirectory : beside;
   return {
-    data_dir: existsSync(stateDirectory) && !existsSync(beside) ? stateDirectory : beside,
+    data_dir: isSupervised() ? resolve(consul.dataDir ?? '', gatewayDirectory) : onMachine,
+    // Containers change their addresses, so the gateways find each other as Consul's servers do.
+    ...(isSupervised() && { retry_join: gossipEntries(consul) }),
     // Once Consul's data directory is deleted, the gateway's own has the ID.
     node_id: nodeIdOf(consul),
     retry_interval: '2s',

@@ -68,6 +68,29 @@ export class SwapRecord {
     this.#flag(`${this.file}-unneeded`, isSo);
   }
 
+  /** Whether the gateways own keys or the catalog, as this gateway last knew it. */
+  get ownsData(): boolean {
+    return existsSync(`${this.file}-owns-data`);
+  }
+
+  set ownsData(isSo: boolean) {
+    this.#flag(`${this.file}-owns-data`, isSo);
+  }
+
+  /** In a container: tells the script of `migrate init` that it may stop the next server (daemon/swap/readiness.ts). */
+  set isReady(isSo: boolean) {
+    this.#flag(`${this.file}-ready`, isSo);
+  }
+
+  /** In a container: the settings for quick elections that Consul gets behind the gateway. Often empty. */
+  get electionHcl(): string {
+    return textOf(`${this.file}-election`);
+  }
+
+  set electionHcl(text: string) {
+    this.#replace(`${this.file}-election`, text);
+  }
+
   #flag(file: string, isSet: boolean): void {
     if (isSet === existsSync(file)) return;
     if (isSet) this.#replace(file, '');

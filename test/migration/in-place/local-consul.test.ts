@@ -27,6 +27,7 @@ describeRealConsul('a swapped server at the end of the migration', () => {
       registered: () => ({ services: [], checks: [] }),
       changing: <T>(change: () => Promise<T>) => change(),
       advance: (state: SwapState) => void (server.state = state),
+      recordOwnership: () => {},
       recordUnneeded: () => {},
     };
     const settings = sourceSettings(consul.url, { awaitsRestart: () => followsConsul(server.state) });

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
 import { agentSelfOf } from '../../../migration/consul/rules/agent-settings.ts';
-import { containerText } from '../../../migration/init/this-server.ts';
+import { isInContainer } from '../../../migration/init/this-server.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { runCommand, type CommandResult } from '../../support/agent-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
@@ -101,7 +101,7 @@ describeRealConsul('`migrate init` on a server without systemd', () => {
   });
 
   describeAsRoot('in a container', () => {
-    test('says that the site needs separate gateways, and its steps lead to the cutover', async () => {
+    test('prints neither ssh nor systemctl, and with -region its steps lead to the cutover', async () => {
       const pid = await start(['unshare', '--pid', '--mount-proc', '--fork']);
       const inside = ['nsenter', `--pid=/proc/${pid}/ns/pid_for_children`, `--mount=/proc/${pid}/ns/mnt`];
       const [{ address: host }, { address: gateway }] = [await site.add('host'), await site.add('gateway')];
@@ -124,10 +124,9 @@ describeRealConsul('`migrate init` on a server without systemd', () => {
           return ((await response.json()) as []).length > 0;
         });
       await showsWeb(address);
-      expect(await init(inside)).toMatchObject({
-        code: 1,
-        stdout: expect.stringContaining('It cannot be migrated in place: Consul runs in a container'),
-      });
+      const inPlace = await init(inside);
+      expect(inPlace).toMatchObject({ code: 0, stdout: expect.stringContaining('files/image/Dockerfile') });
+      expect(inPlace.stdout).not.toMatch(/ssh|systemctl/);
 
       const { stdout } = await init(inside, `-region=eu=${gateway}`);
       expect(stdout).not.toContain(`ssh ${host}`);
@@ -145,7 +144,7 @@ describeRealConsul('`migrate init` on a server without systemd', () => {
         must(/image with .* with (\S+) in \/consul\/config/.exec(stdout)?.[1]),
         join(cwd, 'config/hosts.hcl'),
       );
-      behind(`env CONSUL_CONFIG_DIR=config ${resolve('bin/docker-entrypoint.sh')} agent`);
+      behind(`env CONSUL_CONFIG_DIR=config ${resolve('dist/bin/docker-entrypoint.js')} agent`);
       await showsWeb(host);
       await showsWeb(address);
       await type('grapevine migrate run -to cutover', '-yes', ...patientFlags);
@@ -156,15 +155,11 @@ describeRealConsul('`migrate init` on a server without systemd', () => {
 
 test("from another machine, the data directory of Consul's image tells that it runs in a container", () => {
   const of = (DataDir: string): unknown =>
-    containerText(
+    isInContainer(
       must(
         agentSelfOf(JSON.stringify({ Config: { NodeName: 'one', Server: true }, DebugConfig: { DataDir } })),
       ),
       undefined,
     );
-  expect([of('/consul/data'), of('/bitnami/consul'), of('/opt/consul')]).toEqual([
-    expect.stringContaining('container image'),
-    expect.stringContaining('container image'),
-    undefined,
-  ]);
+  expect([of('/consul/data'), of('/bitnami/consul'), of('/opt/consul')]).toEqual([true, true, false]);
 });

@@ -2,7 +2,7 @@ import { accessSync, constants, existsSync, readFileSync } from 'node:fs';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { loadAgentConfig, type ConfigFailure } from '../../compat/config/load-config.ts';
 import type { LoadOptions } from '../../compat/config/load-options.ts';
-import { hasOwnBlock, hasRaftData, hasState } from './as-consul.ts';
+import { hasOwnBlock, hasRaftData, hasState } from '../agent/as-consul.ts';
 import { err, ok, type Result } from '../../src/kernel/result.ts';
 
 // An agent in the container image may have been given the command and the volumes of hashicorp/consul.
@@ -46,7 +46,7 @@ function chooseDataDir(
   if (hasRaftData(dataDir)) {
     return err(
       `${dataDir} holds the Raft data of a Consul server, which Grapevine cannot read: it would start without your keys and ACLs. ` +
-        'Start Consul on this volume again, give Grapevine a new volume, and migrate (docs/getting-started.md)',
+        'Start Consul on this volume again, and run "grapevine migrate init" (docs/containers.md)',
     );
   }
   const isForGrapevine = hasOwnBlock(config) || named?.startsWith(own) === true;
