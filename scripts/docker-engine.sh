@@ -10,7 +10,7 @@
 # The engine and the command share a network of their own, without a way out. So nothing can be pulled, and the two base images
 # are stand-ins made of Debian's packages:
 #   node       with Node and npm from npm's packages, and with local copies of what the Dockerfile installs
-#   consul     with the program that scripts/real-consul.sh names
+#   consul     with the program that scripts/real-consul.sh names, and the user, directories and volume of HashiCorp's image
 set -euo pipefail
 [ $# -ge 2 ] || { echo "usage: $0 DIRECTORY COMMAND..." >&2 && exit 2; }
 project=$(realpath "$(dirname "$0")/..")
@@ -24,7 +24,7 @@ fetch_debian() {
   local mirror=${GRAPEVINE_DEBIAN_MIRROR:-$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep '/debian/$' | sed -n 1p)}
   local install='chroot "$1" apt-get install -y -qq --no-install-recommends'
   mmdebstrap --variant=apt --include=libatomic1 --dpkgopt=force-unsafe-io --aptopt='Acquire::Retries "3"' \
-    --customize-hook="$install --download-only ca-certificates curl" \
+    --customize-hook="$install --download-only ca-certificates curl tini" \
     --customize-hook='cp "$1"/var/cache/apt/archives/*.deb node/debs' \
     --customize-hook='tar -C "$1" -cf base.tar --numeric-owner --one-file-system --exclude="*.deb" --exclude="./var/lib/apt/lists/*" .' \
     --customize-hook="$install docker.io docker-cli docker-compose docker-buildx" \
@@ -61,13 +61,22 @@ RUN echo node:x:1000:1000::/home/node:/bin/sh >>/etc/passwd && echo node:x:1000:
   && echo 'deb [trusted=yes] file:/debs ./' >/etc/apt/sources.list
 END
   install -D "$("$project/scripts/real-consul.sh")" consul/consul
-  cat >consul/Dockerfile <<'END'
-FROM stand-in-base
-COPY consul /usr/local/bin/
-RUN install -d -o 100 /consul/data
-USER 100:1000
+  install /dev/stdin consul/docker-entrypoint.sh <<'END'
+#!/bin/sh -e
+[ -z "$CONSUL_LOCAL_CONFIG" ] || printf '%s\n' "$CONSUL_LOCAL_CONFIG" >/consul/config/local.json
+[ "$1" != agent ] || { shift && set -- consul agent -data-dir=/consul/data -config-dir=/consul/config "$@"; }
+[ "$1" = consul ] && [ "$(id -u)" = 0 ] || exec "$@"
+chown 100:1000 /consul/data
+exec setpriv --reuid=100 --regid=1000 --clear-groups "$@"
+END
+  cat >consul/Dockerfile <<END
+FROM $node_image
+RUN apt-get update && apt-get install -y --no-install-recommends curl && install -d -o 100 -g 1000 /consul/config /consul/data
+COPY consul /bin/
+COPY docker-entrypoint.sh /usr/local/bin/
 ENV CHECKPOINT_DISABLE=1
-ENTRYPOINT ["consul"]
+VOLUME /consul/data
+ENTRYPOINT ["docker-entrypoint.sh"]
 END
 }
 
