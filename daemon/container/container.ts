@@ -70,8 +70,16 @@ export class Container {
     return (process.env['SWAP_FLAGS'] ?? '').split(' ').includes('-force');
   }
 
-  startConsul(...more: readonly string[]): Child {
-    return (this.consul = new Child(this.#program, ['agent', ...this.#flags, ...more]));
+  startConsul(): Child {
+    return (this.consul = new Child(this.#program, ['agent', ...this.#flags]));
+  }
+
+  /**
+   * Consul breaks off its leave at any further signal, also at the SIGPIPE of a response to a gateway that has stopped. The other
+   * servers would then refuse this one's next address for a minute.
+   */
+  startConsulBehind(...more: readonly string[]): Child {
+    return (this.consul = new Child('env', ['--block-signal=PIPE', this.#program, 'agent', ...this.#flags, ...more]));
   }
 
   startSwap(...more: readonly string[]): Child {

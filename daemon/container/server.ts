@@ -160,7 +160,7 @@ class Server {
     // Only the gateway's own Consul may start on outdated data.
     if (this.#isInFront) return this.#container.startConsul();
     this.#oldImage.liftRefusal();
-    return this.#container.startConsul(
+    return this.#container.startConsulBehind(
       `-hcl=${behindHcl(files, filesMaxOf(process.pid))} ${this.#record.electionHcl}`,
       // A container returns with a new address. Unless its Consul has left, the others refuse that address for half a minute.
       `-hcl=leave_on_terminate = ${files.consul.leave.onTerminate}`,

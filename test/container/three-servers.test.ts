@@ -23,6 +23,9 @@ describeNeeding(['namespaces'], 'three supervised containers', () => {
     };
 
     test('take their ports in turn, and start again a Consul or a gateway that is killed', async () => {
+      for (const each of site.servers) each.startOldImage();
+      await untilAll(isReady);
+      for (const each of site.servers) await each.end('SIGKILL');
       for (const each of site.servers) each.start();
       await untilAll(({ state }) => state === 'swapped');
       await a.api.putKey('key', 'first');
