@@ -79,7 +79,13 @@ export class Container {
    * servers would then refuse this one's next address for a minute.
    */
   startConsulBehind(...more: readonly string[]): Child {
-    return (this.consul = new Child('env', ['--block-signal=PIPE', this.#program, 'agent', ...this.#flags, ...more]));
+    return (this.consul = new Child('env', [
+      '--block-signal=PIPE',
+      this.#program,
+      'agent',
+      ...this.#flags,
+      ...more,
+    ]));
   }
 
   startSwap(...more: readonly string[]): Child {

@@ -152,9 +152,10 @@ class ComposeDay {
   async finish(): Promise<void> {
     const { site } = this;
     assert.doesNotMatch(await this.type(/migrate finish/, (line) => `${line} -yes`), /ssh|systemctl/);
+    const hasNoConsul = "sh -c '! ls -l /proc/[0-9]*/exe | grep libexec/consul'";
     for (const { name } of site.servers)
       await eventually(
-        async () => !(await site.run(`docker compose top ${name}`)).includes('libexec/consul'),
+        async () => (await site.attempt(`docker compose exec -T ${name} ${hasNoConsul}`)).code === 0,
       );
   }
 

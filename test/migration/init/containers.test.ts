@@ -14,7 +14,7 @@ const settings: Readonly<Record<string, unknown>> = {
 };
 const basis: ContainerBasis = {
   site: { servers: [{ name: 'one', address: '10.0.0.1', gossipPort: 8301 }], hosts: [], findings: [] },
-  farPlaces: [],
+  farSites: [],
   datacenter: 'dc1',
   fields: (name = '') => settings[name],
   directory: 'files',
