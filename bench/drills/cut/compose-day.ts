@@ -13,7 +13,7 @@ import { ComposeSite } from './compose-site.ts';
 
 /** A closed connection, or what Consul's own agents respond while one of its servers restarts. */
 const ofRestart =
-  /ECONNREFUSED|ECONNRESET|EPIPE|EHOSTUNREACH|socket hang up|socket disconnected|cut off|^DNS|\b50[03] .*(EOF|broken pipe|connection re(set|fused)|not the leader|leadership|shutting down|is closing|No known Consul servers)/;
+  /ECONNREFUSED|ECONNRESET|EPIPE|EHOSTUNREACH|socket hang up|socket disconnected|cut off|^DNS|\b50[03] .*(EOF|broken pipe|connection re(set|fused)|not the leader|leadership|shutting down|is closing|stream closed|Missing node registration|No known Consul servers)/;
 /** A server of Consul that has the client ports also serves for some seconds after it has left, and before it has joined. */
 const ofConsulsRestart = new RegExp(`${ofRestart.source}|^500 No cluster leader$`);
 
