@@ -188,7 +188,7 @@ describeRealConsul('a command that says yes harms no client', () => {
     let Index = 0;
     await fleet.until(
       'the copy serves the key',
-      async () => (Index = must(await g2.key('app/x')).modifyIndex) > 2 ** 50,
+      async () => (Index = must(await g2.key('app/x', 'stale')).modifyIndex) > 2 ** 50,
     );
     const check = JSON.stringify([{ KV: { Verb: 'check-index', Key: 'app/x', Index } }]);
     expect((await g1.put('/v1/txn?consistent', check)).status).toBe(200);
