@@ -18,6 +18,7 @@ import { authorityOf, isCompared, type PhaseRule } from '../../src/state/migrati
 import { ask, serve } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { PartContext, ReplicationControl } from '../ports/parts.ts';
+import { routingBelow } from './key-routing.ts';
 
 const askEveryMs = 500;
 /** How long the copier's logs may take to arrive, and Consul to show that it is there. */
@@ -110,8 +111,13 @@ export class CopyAge implements CopyOfConsul {
   }
 
   ageMs(scopes: readonly ReadScope[]): number {
-    if (!this.#context.phases.rules.some(isReadLocally)) return 0;
-    return Math.min(Math.ceil(this.#ageMs(this.#rulesOf(scopes).filter(isReadLocally))), neverProvedMs);
+    const { phases } = this.#context;
+    if (!phases.rules.some(isReadLocally)) return 0;
+    // A list over keys of both sides takes Consul's keys from Consul, not from the copy.
+    const copied = scopes.filter(
+      (scope) => scope.kind !== 'prefix' || routingBelow(phases, scope.prefix).authority !== undefined,
+    );
+    return Math.min(Math.ceil(this.#ageMs(this.#rulesOf(copied).filter(isReadLocally))), neverProvedMs);
   }
 
   whileServed(scopes: readonly ReadScope[], endWait: () => void): (() => void) | undefined {
