@@ -16,7 +16,7 @@ import { refusedCode } from '../swap/findings-text.ts';
 import type { Container } from './container.ts';
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
-import { isAnyOpen, neighbours } from './neighbours.ts';
+import { isAnyOpen, neighbours, withoutGatewayMs } from './neighbours.ts';
 import { OldImage } from './old-image.ts';
 
 // The supervisor of a client agent's container. Consul's agent runs until `swap -keep-node` is accepted.
@@ -27,8 +27,6 @@ import { OldImage } from './old-image.ts';
 const lookMs = 2000;
 const restarts = { firstMs: 500, ceilingMs: 5000 };
 const refusals = { firstMs: 3000, ceilingMs: 60_000 };
-/** Longer than a swapped server takes to stop or to start, while only its Consul listens. */
-const withoutGatewaysMs = 60_000;
 
 export async function superviseHost(container: Container, config: AgentConfig): Promise<void> {
   const agent = new RunningAgent(config, {}, agentTokens(config));
@@ -113,7 +111,7 @@ async function consulOwnsData(container: Container, config: AgentConfig): Promis
     // A gateway opens and closes its port for hosts together with its API.
     const isUnswapped = hasRpc && !hadGateway && !(await hasGateway());
     if (!isUnswapped) sinceMs = performance.now();
-    else if (hasApi || performance.now() - sinceMs > withoutGatewaysMs) return true;
+    else if (hasApi || performance.now() - sinceMs > withoutGatewayMs) return true;
     container.say(
       `no agent starts until the servers tell whether Consul still owns the data: ${owner.error}`,
     );

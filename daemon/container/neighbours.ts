@@ -6,6 +6,8 @@ import { hostOf, joinEntries } from '../../migration/swap/find-gateways.ts';
 // What a container with an empty volume can tell from the open ports of the machines that it joins.
 
 const connectMsMax = 1000;
+/** Longer than a swapped server takes to stop or to start, while only its Consul listens. */
+export const withoutGatewayMs = 60_000;
 
 /** The machines of `retry_join`. */
 export async function neighbours(config: AgentConfig): Promise<readonly string[]> {

@@ -11,6 +11,7 @@ import { fleetProblem, quorumProblem } from '../../migration/swap/server/fleet-f
 import { apiOf } from '../../migration/swap/server/inspect-server.ts';
 import {
   behindHcl,
+  gossipPortOffset,
   loadServerFiles,
   socketOf,
   type ServerFiles,
@@ -23,7 +24,7 @@ import { refusedCode } from '../swap/findings-text.ts';
 import { movePorts, settingsOf } from '../swap/move-ports.ts';
 import type { Child, Container } from './container.ts';
 import { OldImage } from './old-image.ts';
-import { isAnyOpen, neighbours } from './neighbours.ts';
+import { isAnyOpen, neighbours, withoutGatewayMs } from './neighbours.ts';
 
 // The supervisor of a server's container. The record of the swap says what runs:
 //
@@ -31,7 +32,8 @@ import { isAnyOpen, neighbours } from './neighbours.ts';
 //   swapped, final      the gateway with the client ports, and Consul on loopback
 //   Consul is unneeded  only the gateway
 //
-// Without a record and without Consul's data, the gateway first asks whether the migration is finished (swap/empty-server.ts).
+// A new Consul has the client ports until they move. So without a record and without Consul's data, it starts only if Consul owns all
+// data. The gateway asks the other gateways for that (swap/empty-server.ts), unless a neighbour has none.
 
 const lookMs = 1000;
 const restarts = { firstMs: 500, ceilingMs: 10_000 };
@@ -62,7 +64,8 @@ class Server {
   #isInFront = false;
   /** Whether a move is restarting Consul. */
   #isMoving = false;
-  /** False while an empty server does not know whether the migration is finished. */
+  #withoutGatewaySinceMs = performance.now();
+  /** False while an empty server does not know that Consul owns all data. */
   #mayStartConsul: boolean;
 
   constructor(container: Container, files: ServerFiles, options: LoadOptions, file: string) {
@@ -101,6 +104,7 @@ class Server {
       if (record.read() === 'swapped') record.write('joined');
     });
     record.isReady = false;
+    record.doesConsulOwnData = false;
   }
 
   /** A gateway has no handler while it starts. It reloads the Consul behind it by itself. */
@@ -136,9 +140,7 @@ class Server {
         container.stop('SIGTERM', consul.code);
       } else if (performance.now() >= dueMs) {
         if (!this.#mayStartConsul) {
-          // After the migration, Consul gossips on no server.
-          const { consul: config } = this.#files;
-          if (await isAnyOpen(await neighbours(config), [config.ports.serfLan])) this.#mayStartConsul = true;
+          if (await this.#hasNeighbourWithoutGateway()) this.#mayStartConsul = true;
           else dueMs = performance.now() + refusals.firstMs;
           continue;
         }
@@ -152,6 +154,26 @@ class Server {
         this.#startConsul();
       }
     }
+  }
+
+  /** No cutover is possible while there is such a server. A swapped one looks like it only while it starts or stops, and has no API then. */
+  async #hasNeighbourWithoutGateway(): Promise<boolean> {
+    const { ports } = this.#files.consul;
+    const hasGateway = (host: string): Promise<boolean> =>
+      isAnyOpen([host], [ports.serfLan + gossipPortOffset]);
+    const looks = (await neighbours(this.#files.consul)).map(async (host) => {
+      const hadGateway = await hasGateway(host);
+      const [gossips, hasApi] = await Promise.all([
+        isAnyOpen([host], [ports.serfLan]),
+        isAnyOpen([host], [ports.http, ports.https]),
+      ]);
+      return gossips && !hadGateway && !(await hasGateway(host)) ? { hasApi } : [];
+    });
+    const found = (await Promise.all(looks)).flat();
+    if (found.length === 0) this.#withoutGatewaySinceMs = performance.now();
+    return (
+      found.some(({ hasApi }) => hasApi) || performance.now() - this.#withoutGatewaySinceMs > withoutGatewayMs
+    );
   }
 
   #startConsul(): Child {
@@ -174,7 +196,7 @@ class Server {
       const code = await container.startSwap(`-config-file=${this.#file}`).ended;
       // It was asked to leave.
       if (code === 0) return container.stop('SIGTERM');
-      if (code === refusedCode) this.#mayStartConsul = true;
+      this.#mayStartConsul ||= this.#record.doesConsulOwnData;
       if (performance.now() - startedMs > steadyMs) starts = 0;
       if (!container.isStopping) container.say(`the gateway has ended with ${code}, and will start again`);
       await container.sleep(backoffMs(starts++, code === refusedCode ? refusals : restarts));

@@ -1,7 +1,8 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { foundAgain, isAskedToFoundAgain, isFoundedAgain } from '../../compat/fleet/founding.ts';
-import { isFinished } from '../../migration/ports/is-over.ts';
+import { isFinished, ownsData } from '../../migration/ports/is-over.ts';
+import { isSupervised } from '../../migration/swap/container.ts';
 import { isListening } from '../../migration/swap/running-agent.ts';
 import { isUnitFinished } from '../../migration/swap/server/consul-units.ts';
 import type { ServerFiles } from '../../migration/swap/server/server-files.ts';
@@ -78,6 +79,14 @@ export class EmptyServer {
     if (current.kind === 'unconfirmed') {
       this.#hint(`this server waits to hear whether the migration is finished: ${current.reason}`);
       return { kind: 'wait' };
+    }
+    if (isSupervised()) {
+      this.#record.doesConsulOwnData = !ownsData({ rules: phaseRules(store) });
+      if (!this.#record.doesConsulOwnData)
+        return {
+          kind: 'refuse',
+          why: 'this server has no data, and its Consul would serve clients although the gateways own the data. Run "grapevine migrate finish" or "grapevine migrate run -to shadow" on another server',
+        };
     }
     return {
       kind: 'refuse',

@@ -48,6 +48,18 @@ describeNeeding(['namespaces'], 'three supervised containers', () => {
       await untilAll(isReady);
     });
 
+    test('start no Consul on an empty volume after a cutover, until a rollback', async () => {
+      expect(await a.migrate('run', '-to=cutover', '-evidence=1s')).toMatchObject({ code: 0 });
+      await c.end('SIGKILL');
+      for (const name of ['raft', 'serf', 'grapevine']) rmSync(join(c.volume, name), { recursive: true });
+      c.start();
+      await c.until(() => c.log.split('although the gateways own the data').length > 2);
+      expect(c.log).not.toContain('Starting Consul agent');
+      expect(await a.migrate('run', '-to=shadow')).toMatchObject({ code: 0 });
+      await untilAll(({ state }) => state === 'swapped');
+      await untilAll(isReady);
+    });
+
     test('are not ready after a restart until the group can spare one, and serve meanwhile', async () => {
       expect(await a.migrate('run', '-to=cutover', '-evidence=1s')).toMatchObject({ code: 0 });
       expect(await a.migrate('finish')).toMatchObject({ code: 0 });

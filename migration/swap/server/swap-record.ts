@@ -77,6 +77,15 @@ export class SwapRecord {
     this.#flag(`${this.file}-owns-data`, isSo);
   }
 
+  /** Whether a gateway without data has learned from the others that Consul owns all keys and the catalog. */
+  get doesConsulOwnData(): boolean {
+    return existsSync(`${this.file}-consul-owns-data`);
+  }
+
+  set doesConsulOwnData(isSo: boolean) {
+    this.#flag(`${this.file}-consul-owns-data`, isSo);
+  }
+
   /** In a container: tells the script of `migrate init` that it may stop the next server (daemon/swap/readiness.ts). */
   set isReady(isSo: boolean) {
     this.#flag(`${this.file}-ready`, isSo);
