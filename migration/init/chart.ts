@@ -95,7 +95,7 @@ export function inChart(
   const flags = [`-http-addr=${scheme}://127.0.0.1:${port}`, ...withoutAddress(basis.flags)];
   const from = basis.token === '' ? [] : [`-from=${scheme}://127.0.0.1:${behindPort(port)}`];
   const kubectl = `kubectl -n ${namespace}`;
-  const isSwapped = `until grep -qs swapped ${join(String(fields('DataDir')), gatewayDirectory, 'swap-state')}; do sleep 1; done`;
+  const isSwapped = `until grep -qs swapped ${shellWord(join(String(fields('DataDir')), gatewayDirectory, 'swap-state'))}; do sleep 1; done`;
   const pods = site.servers.map((_, at) => `${servers}-${at}`);
   return {
     files: [

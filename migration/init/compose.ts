@@ -1,19 +1,20 @@
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { stringify } from 'yaml';
+import { Scalar, stringify } from 'yaml';
 import { z } from 'zod';
 import { shellWord } from '../../compat/text/format.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
+import { StartupError } from '../../src/kernel/startup-error.ts';
 import { gatewayDirectory } from '../swap/container.ts';
 import { outputOf } from '../swap/processes.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
 import {
   buildStep,
-  consulUser,
   cutOverStep,
   dockerfile,
   finishText,
   imageWarnings,
+  isStockImage,
   mountableFile,
   mountedFile,
   type ContainerBasis,
@@ -30,6 +31,7 @@ const projectForm = z.object({
   services: z.record(
     z.string(),
     z.object({
+      build: z.unknown().optional(),
       hostname: z.string().optional(),
       network_mode: z.string().optional(),
       stop_grace_period: z.string().optional(),
@@ -38,6 +40,7 @@ const projectForm = z.object({
 });
 const containerForm = z.object({
   Config: z.object({ Image: z.string(), Hostname: z.string(), Labels: z.record(z.string(), z.string()) }),
+  Mounts: z.array(z.object({ Destination: z.string() })),
 });
 
 /** A service whose container runs an agent of Consul. */
@@ -45,6 +48,8 @@ export interface ConsulService {
   readonly name: string;
   readonly image: string;
   readonly isServer: boolean;
+  /** Where the container has volumes. */
+  readonly mounts: readonly string[];
   /** Of Consul's data, as `100:1000`. */
   readonly user: string;
   readonly hostname: string;
@@ -64,7 +69,7 @@ export async function findConsulServices(dataDir: string): Promise<readonly Cons
   const found: ConsulService[] = [];
   for (const id of ids.value.split('\n').filter(Boolean)) {
     const shown = await outputOf('docker', 'inspect', '--format={{json .}}', id);
-    const { Config } = containerForm.safeParse(shown.ok && JSON.parse(shown.value)).data ?? {};
+    const { Config, Mounts = [] } = containerForm.safeParse(shown.ok && JSON.parse(shown.value)).data ?? {};
     const name = Config?.Labels['com.docker.compose.service'] ?? '';
     const given = services[name];
     if (Config === undefined || given === undefined || !Config.Image.includes('consul')) continue;
@@ -77,6 +82,7 @@ export async function findConsulServices(dataDir: string): Promise<readonly Cons
       name,
       image: Config.Image,
       isServer: role === 'server',
+      mounts: Mounts.map(({ Destination }) => Destination),
       user,
       hostname: Config.Hostname,
       given,
@@ -86,13 +92,30 @@ export async function findConsulServices(dataDir: string): Promise<readonly Cons
   return found.toSorted((a, b) => a.name.localeCompare(b.name));
 }
 
-/** Undefined: the project does not have one service for each of Consul's servers. */
+/**
+ * Undefined: the project does not have one service for each of Consul's servers, or one image cannot replace all of its images.
+ * @throws StartupError if a new container would lack Consul's data
+ */
 export function inCompose(basis: ContainerBasis, found: readonly ConsulService[]): ContainerWay | undefined {
   const { site, directory, fields } = basis;
   const services = [...new Map(found.map((each) => [each.name, each])).values()];
   const servers = services.filter(({ isServer }) => isServer);
+  const dataDir = String(fields('DataDir'));
+  const unmounted = found.find(
+    ({ mounts }) => !mounts.some((mount) => join(dataDir, '/').startsWith(join(mount, '/'))),
+  );
+  if (unmounted !== undefined)
+    throw new StartupError(
+      `${unmounted.name} keeps ${dataDir} on no volume, so a new container would lose Consul's data. Save a snapshot, move that directory to a volume, and repeat this command`,
+    );
   const [first] = servers;
   if (first === undefined || servers.length !== site.servers.length) return undefined;
+  // The new image has the files of /consul/config, which may be a server's secrets.
+  if (
+    new Set(services.map((each) => each.image)).size > 1 &&
+    !services.every((each) => isStockImage(each.image))
+  )
+    return undefined;
   const port = Number(fields('SerfPortLAN')) + gossipPortOffset;
   // On the host's network a service has no name, and keeps its address.
   const hasNames = servers.every(({ given }) => given.network_mode === undefined);
@@ -102,7 +125,6 @@ export function inCompose(basis: ContainerBasis, found: readonly ConsulService[]
   );
   const [override, script] = [join(directory, overrideName), join(directory, 'update.sh')];
   const changes = services.map((each) => [each.name, changesOf(each, resolve(file.path), found)] as const);
-  const dataDir = String(fields('DataDir'));
   const token = basis.token === '' ? '' : ' -e CONSUL_HTTP_TOKEN';
   const socket = shellWord(`-http-addr=unix://${join(dataDir, gatewayDirectory, 'api.sock')}`);
   const elsewhere = site.hosts.length - found.filter(({ isServer }) => !isServer).length;
@@ -133,6 +155,7 @@ export function inCompose(basis: ContainerBasis, found: readonly ConsulService[]
     ],
     warnings: [
       ...imageWarnings(first.image),
+      `${directory} has secrets. If an image is built from this directory, add it to .dockerignore`,
       ...services
         .filter((each) => each.image !== first.image)
         .map((each) => `${each.name} runs ${each.image}, and will get the Consul of ${first.image}`),
@@ -159,7 +182,10 @@ function changesOf(
   return {
     image,
     pull_policy: 'never',
-    ...(user !== consulUser && { user }),
+    // Otherwise `up --build` would give the old image the new name.
+    ...(given.build !== undefined && { build: Object.assign(new Scalar(null), { tag: '!reset' }) }),
+    // HashiCorp's entry point changes from root to this user, and ours does not.
+    user,
     // Consul's default node name is the host name, and a new container would get another one.
     ...(given.hostname === undefined && given.network_mode === undefined && isSingle && { hostname }),
     ...(isServer && { volumes: [`${file}:${mountedFile}:ro,z`] }),
@@ -189,7 +215,7 @@ function scriptLines(services: readonly ConsulService[], dataDir: string): reado
   const names = (isServer: boolean): string =>
     services.flatMap((each) => (each.isServer === isServer ? shellWord(each.name) : [])).join(' ');
   const record = join(dataDir, gatewayDirectory, 'swap-state');
-  const isSwapped = `[ -e ${join(dataDir, agentDatabaseFile)} ] && [ ! -e ${join(dataDir, 'swap-in-progress')} ]`;
+  const isSwapped = `[ -e ${shellWord(join(dataDir, agentDatabaseFile))} ] && [ ! -e ${shellWord(join(dataDir, 'swap-in-progress'))} ]`;
   return `#!/bin/sh
 # Replaces Consul's containers one at a time, and waits until each is swapped. Run it in the directory of the Compose file.
 # You can repeat it, also after you have built the image with a new release.
@@ -217,10 +243,10 @@ for service in ${names(true)}; do
   docker compose up --detach --no-deps --no-build "$service"
   # The record may be that of the last container. A running gateway writes it again.
   docker compose exec -T "$service" rm -f ${shellWord(`${record}-ready`)} </dev/null || true
-  await "$service" 'is ready' ${shellWord(`[ -e ${record}-ready ]`)}
+  await "$service" 'is ready' ${shellWord(`[ -e ${shellWord(`${record}-ready`)} ]`)}
 done
 for service in ${names(true)}; do
-  await "$service" 'is swapped' ${shellWord(`grep -qE 'swapped|final|off' ${record}`)}
+  await "$service" 'is swapped' ${shellWord(`grep -qE 'swapped|final|off' ${shellWord(record)}`)}
 done
 for service in ${names(false)}; do
   docker compose up --detach --no-deps --no-build "$service"

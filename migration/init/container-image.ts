@@ -9,7 +9,7 @@ import type { Basis } from './way.ts';
 /** Where HashiCorp's chart mounts a Secret of the name `grapevine`. */
 export const mountedFile = '/consul/userconfig/grapevine/grapevine-agent.hcl';
 /** The user and group of HashiCorp's image. */
-export const consulUser = '100:1000';
+const consulUser = '100:1000';
 const consulProgram = '/usr/local/libexec/consul';
 
 export interface ContainerBasis extends Basis {
@@ -36,7 +36,7 @@ export const imageDirectory = ({ directory }: Basis): string => join(directory, 
 
 export function dockerfile(basis: ContainerBasis, consulImage: string): ContainerWay['files'][number] {
   const lines = [
-    '# Grapevine with the Consul of this site. It has no secret. To upgrade Grapevine, change the second FROM.',
+    '# Grapevine with the Consul of this site. It adds no secret to the first image. To upgrade Grapevine, change the second FROM.',
     `FROM ${consulImage} AS consul`,
     `FROM ${basis.grapevineImage}`,
     `COPY --from=consul /bin/consul ${consulProgram}`,
@@ -67,8 +67,10 @@ export function mountableFile(
   };
 }
 
+export const isStockImage = (image: string): boolean => /(^|\/)consul([:@]|$)/.test(image);
+
 export function imageWarnings(image: string): readonly string[] {
-  return /(^|\/)consul([:@]|$)/.test(image)
+  return isStockImage(image)
     ? []
     : [
         `${image} does not look like HashiCorp's image. The new image takes only /bin/consul and /consul/config from it: ` +

@@ -1,4 +1,5 @@
 import { hostPortOffset } from '../../compat/config/resolve-host-listener.ts';
+import { shellWord } from '../../compat/text/format.ts';
 import type { Fields } from '../consul/rules/settings-table.ts';
 import { gatewayDirectory } from '../swap/container.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
@@ -64,11 +65,11 @@ function byHand(basis: ContainerBasis): ContainerWay {
       buildStep(
         basis,
         '-t consul-with-grapevine',
-        ' First check that the Dockerfile names the image that Consul runs from.',
+        ' First check that the Dockerfile names the image that Consul runs from. Build one for each such image.',
       ),
       {
         text:
-          `Give each server's container that image, and mount ${file.path} at ${mountedFile}. Keep its volume, command and host name. ` +
+          `Give each server's container that image, and mount ${file.path} at ${mountedFile}. Keep its command and host name, and the volume of ${String(fields('DataDir'))}: without one, it loses its data. ` +
           'Replace one at a time, and wait until its log says "this server is ready". The gateways then take the ports by themselves.',
         commands: [],
       },
@@ -76,11 +77,11 @@ function byHand(basis: ContainerBasis): ContainerWay {
       cutOverStep(basis.flags),
       {
         text: `${finishText} Run this inside a server's container${basis.token === '' ? '' : ', with a management token in CONSUL_HTTP_TOKEN'}.`,
-        commands: [`grapevine migrate finish -http-addr=unix://${socket}`],
+        commands: [`grapevine migrate finish ${shellWord(`-http-addr=unix://${socket}`)}`],
       },
     ],
     warnings: [
-      'Consul runs in containers, but neither the Compose project of this directory nor a Helm release has all its servers, so you change the containers by hand. ' +
+      'Consul runs in containers, but neither the Compose project of this directory nor a Helm release has all its servers with one image, so you change the containers by hand. ' +
         'If Consul runs in no container, repeat this command on a server',
     ],
   };

@@ -29,6 +29,7 @@ const service = (name: string, more: Partial<ConsulService> = {}): ConsulService
   name,
   image: 'hashicorp/consul:1.21',
   isServer: false,
+  mounts: ['/consul/data'],
   user: '100:1000',
   hostname: 'abc',
   given: {},
@@ -77,6 +78,7 @@ test("the override mounts the gateway's file only at servers, and keeps each age
     services: {
       server: {
         ...image,
+        user: '100:1000',
         hostname: 'abc',
         stop_grace_period: '30s',
         volumes: [expect.stringContaining('grapevine-agent.hcl:ro')],
@@ -88,6 +90,28 @@ test("the override mounts the gateway's file only at servers, and keeps each age
 
 test('a Compose project that lacks a server gets no override', () => {
   expect(inCompose(basis, services.slice(1))).toBeUndefined();
+});
+
+test('services with their own images get no common image, which would have the files of a server', () => {
+  const withImages = (server: string, web: string): ContainerWay | undefined =>
+    inCompose(basis, [service('server', { isServer: true, image: server }), service('web', { image: web })]);
+  expect(withImages('site-consul-server', 'hashicorp/consul:1.21')).toBeUndefined();
+  expect(withImages('hashicorp/consul:1.21', 'hashicorp/consul:1.20')).toBeDefined();
+});
+
+test.each([[[]], [['/consul/config', '/consul/dat']]])(
+  'a container with the volumes %j is not replaced',
+  (mounts) => {
+    expect(() => inCompose(basis, [service('server', { isServer: true, mounts })])).toThrow('on no volume');
+    expect(
+      inCompose(basis, [service('server', { isServer: true, mounts: [...mounts, '/consul'] })]),
+    ).toBeDefined();
+  },
+);
+
+test('the override ends the build of the old image', () => {
+  const { files } = must(inCompose(basis, [service('server', { isServer: true, given: { build: '.' } })]));
+  expect(files.flatMap(({ lines }) => lines)).toContain('    build: !reset null');
 });
 
 test("the chart's values keep the site's volumes, and add to its resources without setting new limits", () => {
