@@ -19,11 +19,12 @@ FROM node:24-slim
 ENV NODE_ENV=production
 # As in deploy/systemd/grapevine.service.
 ENV NODE_OPTIONS=--max-semi-space-size=16 MALLOC_MMAP_THRESHOLD_=1048576
-# Health checks that were written for Consul's image call curl. Linux drops a signal for which process 1 has no handler, and Node has
-# none while it starts, so tini is process 1.
+# Health checks that were written for Consul's image call curl, jq, nc, ping or wget.
+# Linux drops a signal for which process 1 has no handler, and Node has none while it starts, so tini is process 1.
 RUN if command -v apt-get > /dev/null; then \
-    apt-get update && apt-get install -y --no-install-recommends ca-certificates curl tini && rm -rf /var/lib/apt/lists/*; \
-  else echo 'Warning: the base image has no apt-get, so curl and tini are not installed.' && ln -s env /usr/bin/tini; fi
+    apt-get update && apt-get install -y --no-install-recommends ca-certificates curl iputils-ping jq netcat-openbsd tini wget \
+      && rm -rf /var/lib/apt/lists/*; \
+  else echo 'Warning: the base image has no apt-get, so tini and the tools for checks are not installed.' && ln -s env /usr/bin/tini; fi
 ENV TINI_SUBREAPER=1
 WORKDIR /grapevine
 COPY package.json LICENSE README.md CHANGELOG.md SECURITY.md ./

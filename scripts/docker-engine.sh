@@ -24,7 +24,7 @@ fetch_debian() {
   local mirror=${GRAPEVINE_DEBIAN_MIRROR:-$(apt-get indextargets --no-release-info --format '$(REPO_URI)' | grep '/debian/$' | sed -n 1p)}
   local install='chroot "$1" apt-get install -y -qq --no-install-recommends'
   mmdebstrap --variant=apt --include=libatomic1 --dpkgopt=force-unsafe-io --aptopt='Acquire::Retries "3"' \
-    --customize-hook="$install --download-only ca-certificates curl tini" \
+    --customize-hook="$install --download-only ca-certificates curl iputils-ping jq netcat-openbsd tini wget" \
     --customize-hook='cp "$1"/var/cache/apt/archives/*.deb node/debs' \
     --customize-hook='tar -C "$1" -cf base.tar --numeric-owner --one-file-system --exclude="*.deb" --exclude="./var/lib/apt/lists/*" .' \
     --customize-hook="$install docker.io docker-cli docker-compose docker-buildx" \
