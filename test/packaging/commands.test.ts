@@ -32,11 +32,11 @@ function commandLines(page: string): readonly (readonly string[])[] {
     ...page.replaceAll(/^ *```[\s\S]*?^ *```/gm, '').matchAll(/`((?:grapevine|consul) [^`]+)`/g),
   ].map(([, text = '']) => text.replaceAll('\n', ' '));
   return [...blocks, ...inline].flatMap((line) =>
-    // Not a comment, and neither a file's group nor a block of the configuration, which have the same names.
+    // Not a comment, and no file's group, Helm release or block of the configuration, which have the same names.
     [
       ...line
         .replace(/(^|\s)#.*/, '')
-        .matchAll(/(?:^|[\s;|&$(])(?<! -g )(?:(?:grapevine|consul)\s+)+([^|;&>){]+)/g),
+        .matchAll(/(?:^|[\s;|&$(])(?<! -g |helm upgrade )(?:(?:grapevine|consul)\s+)+([^|;&>){]+)/g),
     ].map(([, rest = '']) => wordsOf(rest)),
   );
 }
