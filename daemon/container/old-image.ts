@@ -1,6 +1,7 @@
 import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
+import { stoppedFile } from '../../migration/swap/container.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 
 // A container's volume may meet the site's old image again, which has only Consul and knows nothing of the swap.
@@ -23,7 +24,7 @@ export class OldImage {
   constructor({ dataDir = '', server }: AgentConfig) {
     this.#traces = join(dataDir, server ? 'raft' : 'serf');
     this.#refusal = join(dataDir, 'mdb');
-    this.#admission = join(dataDir, 'grapevine-stopped');
+    this.#admission = join(dataDir, stoppedFile);
   }
 
   /** Keeps any Consul server from starting on this volume. */

@@ -13,3 +13,6 @@ export const gatewayDirectory = 'grapevine';
 export function isSupervised(): boolean {
   return Boolean(process.env[consulVariable]);
 }
+
+/** In Consul's data directory, from a container's orderly stop until its next start has looked whether the old image ran. */
+export const stoppedFile = 'grapevine-stopped';
