@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { must } from '../../../src/kernel/assert.ts';
 import { projectRoot } from '../../../test/support/agent-process.ts';
 import { eventually } from '../../../test/support/reference/fleet.ts';
@@ -74,6 +75,8 @@ class ComposeDay {
     const before = seen.sent.requests;
     await work();
     await this.clients.untilServed(60_000);
+    // A lock's monitor records its failure a second late, and that belongs to this step.
+    await sleep(1500);
     const failures = seen.failures.splice(0);
     this.report(`Of ${seen.sent.requests - before} requests, ${failures.length} have failed.`);
     const lines = failures.map(
