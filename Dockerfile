@@ -1,5 +1,5 @@
 # A gateway in a container. The first stage builds the program from the lock; the second has what it made and no packages.
-FROM node:24-slim AS build
+FROM node:26-slim AS build
 WORKDIR /grapevine
 COPY package.json package-lock.json .npmrc ./
 # No package needs its install script for this, and the program's own would run before its sources are here.
@@ -15,7 +15,7 @@ COPY bin bin
 COPY ui ui
 RUN npm run build
 
-FROM node:24-slim
+FROM node:26-slim
 ENV NODE_ENV=production
 # As in deploy/systemd/grapevine.service.
 ENV NODE_OPTIONS=--max-semi-space-size=16 MALLOC_MMAP_THRESHOLD_=1048576

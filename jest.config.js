@@ -22,12 +22,14 @@ const shared = {
   setupFiles: ['<rootDir>/test/support/property-seed.ts'],
   // Tests run as CommonJS. d3 has such files for who asks for this condition, packages that are only ES modules are transformed.
   testEnvironmentOptions: { customExportConditions: ['umd', 'node', 'node-addons'] },
-  transformIgnorePatterns: ['/node_modules/(?!(.+/node_modules/)?(@exodus/bytes|cookie|jose|leven|p-map)/)'],
+  transformIgnorePatterns: [
+    '/node_modules/(?!(.+/node_modules/)?(@exodus/bytes|commander|cookie|entities|fast-check|jose|leven|p-map|parse5|pure-rand)/)',
+  ],
   transform: {
     '^.+\\.[jt]s$': [
       '@swc/jest',
       {
-        jsc: { parser: { syntax: 'typescript' }, target: 'es2023' },
+        jsc: { parser: { syntax: 'typescript' }, target: 'es2024' },
         module: { type: 'commonjs' },
         sourceMaps: 'inline',
       },

@@ -65,10 +65,11 @@ need_ssh() {
     PATH="$PATH:$work/debian/usr/sbin"
 }
 
-# Puts the oldest supported Node on the PATH, and an npm that does not look for a compiler. What Debian has is older.
-install_oldest_node() {
+# Puts the Node of package.json on the PATH, and an npm that does not look for a compiler, unless the machine has it. Debian's is older.
+install_node() {
   local tools="$work/tools" oldest
   oldest=$(sed -n 's/.*"node": ">=\(.*\)".*/\1/p' package.json)
+  [ "$(node -p 'parseInt(process.versions.node)')" -lt "$oldest" ] || return 0
   mkdir "$tools"
   echo '{ "private": true, "allowScripts": { "node": true } }' >"$tools/package.json"
   npm install --no-audit --no-fund --prefer-offline --prefix "$tools" "node@$oldest" npm@11 && PATH="$tools/node_modules/.bin:$PATH"
@@ -78,7 +79,7 @@ install_oldest_node() {
 install_and_build() {
   need nodejs:node npm:npm git:git gcc:cc libc6-dev:/usr/include/errno.h openssl:openssl curl:curl iproute2:ip procps:/bin/kill \
     chromium:chromium shellcheck:shellcheck systemd:systemd-analyze python3-consul:/usr/lib/python3/dist-packages/consul &&
-    unpack_prometheus && install_oldest_node && npm ci --prefer-offline && CONSUL_BIN=$(scripts/real-consul.sh) ||
+    unpack_prometheus && install_node && npm ci --prefer-offline && CONSUL_BIN=$(scripts/real-consul.sh) ||
     { printf 'FAIL the installation\n0 passed, 1 failed\n' && exit 1; }
   export CONSUL_BIN
   echo "--- the installation took $(duration $SECONDS), and tests run beside $("$CONSUL_BIN" version | sed -n 1p)"

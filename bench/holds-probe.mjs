@@ -12,7 +12,9 @@ const text = Buffer.alloc(128);
 const queuedMs = () =>
   text.toString('latin1', 0, readSync(schedule, text, 0, text.length, 0)).split(' ')[1] / 1e6;
 
-let [rounds, pauses] = [[], []];
+let rounds = [];
+/** @type {{ startTime: number, duration: number }[]} */
+let pauses = [];
 let last;
 
 function timeRound() {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pumped, pumpsOf, type Pump } from '../../test/fuzz/inputs.ts';
 import type { Parser } from '../../test/fuzz/parsers.ts';
 import { longestStall } from './stall.ts';
@@ -22,7 +22,7 @@ export async function searchGrowth(parser: Parser, seed: number, count: number):
     return (await longestStall(() => parser.run(input))).stallMs;
   };
   const tried: { pump: Pump; ms: number }[] = [];
-  for (const pump of fc.sample(pumpsOf(parser.inputs), { seed, numRuns: count }))
+  for (const pump of await fc.sample(pumpsOf(parser.inputs), { seed, numRuns: count }))
     tried.push({ pump, ms: await stallOf(pump, Math.min(parser.bytesMax, 32 * 1024)) });
   const found: Growth[] = [];
   for (const { pump, ms } of tried.toSorted((a, b) => b.ms - a.ms).slice(0, 5)) {

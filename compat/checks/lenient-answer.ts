@@ -1,4 +1,5 @@
-import { Duplex, Transform } from 'node:stream';
+import { type Duplex, Transform } from 'node:stream';
+import { duplexOf } from '../connections/duplex-of.ts';
 import { Chunks } from '../../src/kernel/chunks.ts';
 
 /**
@@ -6,7 +7,7 @@ import { Chunks } from '../../src/kernel/chunks.ts';
  * next line are joined, and a length that is given twice is given once. Go's client takes both.
  */
 export function withLenientAnswers(socket: Duplex): Duplex {
-  return Duplex.from({ readable: socket.pipe(new HeadRepair()), writable: socket });
+  return duplexOf(socket.pipe(new HeadRepair()), socket);
 }
 
 /** Longer heads than this are forwarded as they are. */

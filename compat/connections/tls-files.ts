@@ -6,7 +6,7 @@ import type { AgentTlsConfig } from '../config/agent-config.ts';
 import { asTrustAnchors } from './authorities.ts';
 import { filesIn } from './authority-files.ts';
 
-/** Node's ciphers, with RSA keys from 1,024 bits as in Go. Node 24 by itself refuses those below 2,048. */
+/** Node's ciphers, with RSA keys from 1,024 bits as in Go. Node by itself refuses those below 2,048. */
 export const ciphers = `${DEFAULT_CIPHERS}:@SECLEVEL=1`;
 
 /** Certificates as they were read, as options for Node's TLS. */

@@ -168,7 +168,7 @@ function askTcp(server: ServerAddress, query: Buffer, done: Done): () => void {
   const reader = new MessageReader(messageBytesMax);
   socket.on('error', () => done(undefined));
   socket.on('close', () => done(undefined));
-  socket.on('data', (chunk) => {
+  socket.on('data', (chunk: Buffer) => {
     reader.push(chunk);
     const answer = reader.next();
     if (answer !== undefined) done(isAnswerTo(query, answer) ? answer : undefined);

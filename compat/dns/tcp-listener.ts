@@ -128,7 +128,7 @@ export class TcpListener {
       hasEnded = true;
       if (!working) socket.end();
     });
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       reader.push(chunk);
       if (working) return;
       working = true;

@@ -338,10 +338,10 @@ function newPools(tls: https.AgentOptions): Readonly<Record<Use, Record<'http' |
     https: new https.Agent({ ...options, ...tls, lookup, maxCachedSessions: 0 }),
   });
   // `keepAlive` also turns on TCP's probes. `timeout` closes free connections only: a blocking query may be silent for longer.
-  const kept = { keepAlive: true, noDelay: true, timeout: 30_000 };
+  const kept = { keepAlive: true, timeout: 30_000 };
   return {
     clients: pool({ ...kept, maxFreeSockets: 128 }),
     protocol: pool({ ...kept, maxSockets: 1, keepAliveMsecs: keepAliveMs }),
-    once: pool({ noDelay: true }),
+    once: pool({}),
   };
 }

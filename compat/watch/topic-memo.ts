@@ -40,8 +40,9 @@ export class TopicMemo {
     key: string,
     read: (snapshot: Snapshot, dependencies: Dependencies) => Steps<T>,
   ): T | Promise<T> {
-    let result: Rows | Error | undefined = this.#memo.peek(key);
-    if (result !== undefined) return result as T;
+    const kept = this.#memo.peek(key);
+    if (kept !== undefined) return kept as T;
+    let result = undefined as Rows | Error | undefined;
     let deliver = (delivered: Rows | Error): void => void (result = delivered);
     const evaluate = (dependencies: Dependencies): T | Promise<T> =>
       this.#scheduler.run(

@@ -118,7 +118,7 @@ async function download(url: string, msMax: number, onProgress?: (share: number)
 
 /** One file of a ZIP archive, found by its central directory. Not every machine has `unzip`. */
 function unzipped(archive: Buffer, wanted: string): Buffer {
-  const end = archive.lastIndexOf('PK\x05\x06', undefined, 'latin1');
+  const end = archive.lastIndexOf('PK\x05\x06', 'latin1');
   let entry = end < 0 ? archive.length : archive.readUInt32LE(end + 16);
   while (archive.toString('latin1', entry, entry + 4) === 'PK\x01\x02') {
     const [nameBytes = 0, extraBytes = 0, commentBytes = 0] = [28, 30, 32].map((at) =>

@@ -34,8 +34,8 @@ describe("Go's flags as commander's", () => {
     expect(normalise(...args)).toEqual(result);
   });
 
-  test('every way to write a value means the same, whatever the value', () => {
-    fc.assert(
+  test('every way to write a value means the same, whatever the value', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'binary' }), (value) => {
         const expected = [`--data-dir=${value}`];
         expect(normalise('-data-dir', value)).toEqual(expected);
@@ -46,9 +46,9 @@ describe("Go's flags as commander's", () => {
     );
   });
 
-  test('what is normal stays as it is', () => {
+  test('what is normal stays as it is', async () => {
     const word = fc.constantFrom('-server', '-data-dir=/x', 'x', '--dry-run', '-nope=1', '-1');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(word), (args) => {
         const once = normalise(...args);
         expect(normalise(...once)).toEqual(once);

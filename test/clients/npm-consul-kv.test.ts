@@ -24,7 +24,7 @@ describeServers('npm consul: keys, transactions and sessions', (server) => {
   const consul = npmConsul(server);
 
   const get = async (key: string): Promise<Entry | undefined> => (await consul().kv.get(key)) ?? undefined;
-  const getter = (options: never): Promise<unknown> => consul().kv.get(options);
+  const getter = (options: { key: string }): Promise<unknown> => consul().kv.get(options);
   /** The client makes undefined of a body of `false`, which its types do not know. */
   const set = async (options: SetOptions): Promise<boolean> => {
     const answer: unknown = await consul().kv.set(options);
@@ -191,7 +191,7 @@ describeServers('npm consul: keys, transactions and sessions', (server) => {
     await kv.set('below/a', '1');
     const watch = new Watched(
       consul(),
-      (options: never) => kv.keys(options),
+      (options: { key: string }) => kv.keys(options),
       { key: 'below/' },
       (data) => data,
     );

@@ -142,7 +142,7 @@ describeServers('npm consul: agent, catalog and health', (server) => {
   test('a watch of a service tells each change of instances and health, and ends when it is told to', async () => {
     const watch = new Watched(
       consul(),
-      (options: never) => consul().health.service(options),
+      (options: { service: string }) => consul().health.service(options),
       { service: 'api' },
       (data) =>
         (data as HealthEntry[]).map(({ Service, Checks }) => [Service.ID, ...Checks.map((c) => c.Status)]),

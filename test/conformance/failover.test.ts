@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
@@ -78,7 +78,7 @@ describeRealConsul('failover to another datacenter', () => {
   test('generated queries find the same instances as two joined real Consuls', async () => {
     let run = 0;
     await fc.assert(
-      fc.asyncProperty(attempt, async (attempted) => {
+      fc.property(attempt, async (attempted) => {
         run += 1;
         for (const pair of pairs) await register(`run${run}`, attempted, pair);
         const scenario = { title: 'random', steps: stepsOf(`run${run}`, attempted) };

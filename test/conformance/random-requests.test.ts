@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
@@ -30,7 +30,7 @@ describeRealConsul('random sequences of requests', () => {
   test(
     'two real Consuls give the same answers',
     async () => {
-      expect(await failure(0, 1, Math.ceil(runs / 4))).toBeUndefined();
+      await expect(compare(0, 1, Math.ceil(runs / 4))).resolves.toBeUndefined();
     },
     runMsMax + 30_000,
   );
@@ -38,34 +38,27 @@ describeRealConsul('random sequences of requests', () => {
   test(
     'a gateway gives the answers of a real Consul',
     async () => {
-      expect(await failure(0, 2, runs)).toBeUndefined();
+      await expect(compare(0, 2, runs)).resolves.toBeUndefined();
     },
     runMsMax + 30_000,
   );
 
   let run = 0;
-  /**
-   * Returns fast-check's report with the seed, the path and the shortest sequence with different answers, or
-   * undefined.
-   */
-  async function failure(one: number, other: number, numRuns: number): Promise<string | undefined> {
+  /** Rejects with the seed, the path and the shortest sequence with different answers. */
+  async function compare(one: number, other: number, numRuns: number): Promise<void> {
     const [real, against] = [sides[one], sides[other]];
     if (real === undefined || against === undefined) throw new Error('no such side');
     const sequences = fc.array(action, { minLength: 1, maxLength: 25, size: 'max' });
-    const answeredAlike = fc.asyncProperty(sequences, async (actions) => {
+    const answeredAlike = fc.property(sequences, async (actions) => {
       run += 1;
       const scenario = { title: 'random', steps: stepsOf(`run${run}`, actions) };
       const problems = await problemsOf(scenario, [real, against], other === 2);
       if (problems.length > 0) throw new Error(problems.join('\n'));
     });
-    const details = await fc.check(answeredAlike, {
+    await fc.assert(answeredAlike, {
       numRuns,
       ...(seed === undefined ? {} : { seed: Number(seed) }),
-      interruptAfterTimeLimit: runMsMax,
-      markInterruptAsFailure: false,
+      plugins: [fc.interruptAfterTimeLimit(runMsMax)],
     });
-    return details.failed
-      ? `${fc.defaultReportMessage(details)}\n${(details.errorInstance as Error).message}`
-      : undefined;
   }
 });

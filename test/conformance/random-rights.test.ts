@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AgentProcess } from '../support/agent-process.ts';
 import { startGateway } from '../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
@@ -35,7 +35,7 @@ describeRealConsul('random sequences of requests with random policies and tokens
       'a gateway gives the answers of a real Consul',
       async () => {
         let run = 0;
-        const answeredAlike = fc.asyncProperty(sequenceWithRights, async (sequence) => {
+        const answeredAlike = fc.property(sequenceWithRights, async (sequence) => {
           const steps = stepsWithRights(`run${(run += 1)}`, sequence);
           const problems = await problemsOf({ title: 'random', steps }, sides, true);
           // A sender may have made a query whose id it was not allowed to read.

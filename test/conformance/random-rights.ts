@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { action, stepsOf } from './random-requests.ts';
 import { put, type Step } from './scenario.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { merge, type VersionedValue } from '../../src/crdt/merge.ts';
 import { compareVersions, type Version } from '../../src/crdt/version.ts';
 import { isOriginId } from '../../src/crdt/log-entry.ts';
@@ -34,8 +34,8 @@ function plain(value: VersionedValue | undefined): unknown {
 }
 
 describe('versions', () => {
-  test('are totally ordered: antisymmetric, transitive, equal only when the same', () => {
-    fc.assert(
+  test('are totally ordered: antisymmetric, transitive, equal only when the same', async () => {
+    await fc.assert(
       fc.property(version, version, version, (a, b, c) => {
         expect(Math.sign(compareVersions(a, b))).toBe(0 - Math.sign(compareVersions(b, a)));
         const transitive =
@@ -56,8 +56,8 @@ describe('versions', () => {
 });
 
 describe('merge', () => {
-  test('is idempotent: a value that comes again changes nothing', () => {
-    fc.assert(
+  test('is idempotent: a value that comes again changes nothing', async () => {
+    await fc.assert(
       fc.property(fc.array(versioned, { minLength: 1 }), (values) => {
         const held = mergedAll(values);
         for (const value of values) {
@@ -68,8 +68,8 @@ describe('merge', () => {
     );
   });
 
-  test('is commutative and associative', () => {
-    fc.assert(
+  test('is commutative and associative', async () => {
+    await fc.assert(
       fc.property(versioned, versioned, versioned, (a, b, c) => {
         expect(plain(merged(a, b))).toEqual(plain(merged(b, a)));
         expect(plain(merged(merged(a, b), c))).toEqual(plain(merged(a, merged(b, c))));
@@ -77,7 +77,7 @@ describe('merge', () => {
     );
   });
 
-  test('gives replicas the same state when they get the same values in any order, any number of times', () => {
+  test('gives replicas the same state when they get the same values in any order, any number of times', async () => {
     const delivery = fc.array(versioned, { minLength: 1, maxLength: 8 }).chain((values) =>
       fc.tuple(
         fc.constant(values),
@@ -93,7 +93,7 @@ describe('merge', () => {
         ),
       ),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(delivery, ([values, replicas]) => {
         const expected = plain(mergedAll(values));
         for (const order of replicas) expect(plain(mergedAll(order))).toEqual(expected);

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { addRange, missingRanges, noSeqs, unionRanges, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
 
 const rangesOf = (seqs: readonly number[]): SeqRanges =>
@@ -7,8 +7,8 @@ const rangesOf = (seqs: readonly number[]): SeqRanges =>
 
 const someSeqs = fc.array(fc.integer({ min: 1, max: 30 }), { maxLength: 40, size: 'max' });
 
-test('union and difference of ranges are those of their seqs', () => {
-  fc.assert(
+test('union and difference of ranges are those of their seqs', async () => {
+  await fc.assert(
     fc.property(someSeqs, someSeqs, (a, b) => {
       expect(unionRanges(rangesOf(a), rangesOf(b))).toEqual(rangesOf([...a, ...b]));
       expect(missingRanges(rangesOf(a), rangesOf(b))).toEqual(rangesOf(a.filter((seq) => !b.includes(seq))));

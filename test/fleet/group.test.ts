@@ -33,37 +33,33 @@ describe('three servers with bootstrap_expect = 3', () => {
     expect(text).toBe('new');
   }, 120_000);
 
-  (process.execve === undefined ? test.skip : test)(
-    'repair a row that is damaged while they run, without showing it and without help',
-    async () => {
-      const leader = await cluster.leader();
-      const standby = must(others(leader)[0]);
-      // SQLite does not cache the further pages of a long value.
-      const value = `${'x'.repeat(10_000)}limit=0001${'x'.repeat(10_000)}`;
-      await leader.putKey('a/limit', value);
-      await standby.key('a/limit');
-      // A stop moves the row from SQLite's log into the file.
-      await standby.terminate();
-      await standby.restart();
-      const file = join(standby.agent.dataDir, 'grapevine.db');
-      const [bytes, descriptor] = [readFileSync(file), openSync(file, 'r+')];
-      for (let at = bytes.indexOf('limit=0001'); at >= 0; at = bytes.indexOf('limit=0001', at + 1))
-        writeSync(descriptor, 'limit=0009', at);
-      closeSync(descriptor);
-      let shown = '';
-      await until(async () => {
-        const { status, text } = await standby
-          .get('/v1/kv/a/?recurse&stale')
-          .catch(() => ({ status: 0, text: '' }));
-        shown = text;
-        return status === 200;
-      });
-      expect(shown).toContain(btoa(value));
-      expect(standby.agent.output()).toContain('They are removed, and the gateway fetches them from a peer');
-      await cluster.untilTolerant();
-    },
-    300_000,
-  );
+  test('repair a row that is damaged while they run, without showing it and without help', async () => {
+    const leader = await cluster.leader();
+    const standby = must(others(leader)[0]);
+    // SQLite does not cache the further pages of a long value.
+    const value = `${'x'.repeat(10_000)}limit=0001${'x'.repeat(10_000)}`;
+    await leader.putKey('a/limit', value);
+    await standby.key('a/limit');
+    // A stop moves the row from SQLite's log into the file.
+    await standby.terminate();
+    await standby.restart();
+    const file = join(standby.agent.dataDir, 'grapevine.db');
+    const [bytes, descriptor] = [readFileSync(file), openSync(file, 'r+')];
+    for (let at = bytes.indexOf('limit=0001'); at >= 0; at = bytes.indexOf('limit=0001', at + 1))
+      writeSync(descriptor, 'limit=0009', at);
+    closeSync(descriptor);
+    let shown = '';
+    await until(async () => {
+      const { status, text } = await standby
+        .get('/v1/kv/a/?recurse&stale')
+        .catch(() => ({ status: 0, text: '' }));
+      shown = text;
+      return status === 200;
+    });
+    expect(shown).toContain(btoa(value));
+    expect(standby.agent.output()).toContain('They are removed, and the gateway fetches them from a peer');
+    await cluster.untilTolerant();
+  }, 300_000);
 
   test('keep a write that the leader acknowledged just before it lost its disk, and give it a seat again', async () => {
     const leader = await cluster.leader();

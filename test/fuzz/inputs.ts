@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { mutate, mutations } from '../wire/mutations.ts';
 
 // Makes inputs for a parser from its grammar: valid ones, damaged ones, and long ones.

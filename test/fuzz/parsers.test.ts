@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { RE2JS } from 're2js';
 import { regexpCost } from '../../compat/filter/regexp-cost.ts';
 import { decodeGoBase64 } from '../../compat/wire/go-base64.ts';
@@ -29,7 +29,7 @@ describe.each(Object.entries<Parser>(parsers))('the parser of: %s', (_, parser) 
 
   test('gives a result or a clear error for valid and damaged inputs', async () => {
     let accepted = 0;
-    const property = fc.asyncProperty(parser.inputs, async (input) => {
+    const property = fc.property(parser.inputs, async (input) => {
       const outcome = await parser.run(input);
       accepted += Number(outcome.ok);
       expect(unclearError(outcome, input)).toBeUndefined();
@@ -40,7 +40,7 @@ describe.each(Object.entries<Parser>(parsers))('the parser of: %s', (_, parser) 
   });
 
   test('gives a result or a clear error for long and deeply nested inputs', async () => {
-    const property = fc.asyncProperty(pumpsOf(parser.inputs), async (pump) => {
+    const property = fc.property(pumpsOf(parser.inputs), async (pump) => {
       const input = pumped(pump, Math.min(parser.bytesMax, 64 * 1024));
       expect(unclearError(await parser.run(input), input)).toBeUndefined();
     });
@@ -48,7 +48,7 @@ describe.each(Object.entries<Parser>(parsers))('the parser of: %s', (_, parser) 
   });
 });
 
-test('the estimated size of a regular expression is never far below its real size', () => {
+test('the estimated size of a regular expression is never far below its real size', async () => {
   const property = fc.property(inputsOf(grammars.regexp), (input) => {
     const pattern = input.toString();
     const { expandedLength, classSteps } = regexpCost(pattern);
@@ -61,24 +61,24 @@ test('the estimated size of a regular expression is never far below its real siz
     }
     expect(size).toBeLessThanOrEqual(2 * expandedLength + 4);
   });
-  fc.assert(property, { numRuns: runs });
+  await fc.assert(property, { numRuns: runs });
 });
 
-test('JSON that is followed by other text is read as it is alone', () => {
+test('JSON that is followed by other text is read as it is alone', async () => {
   const property = fc.property(inputsOf(grammars.json), (input) => {
     const alone = decodeJsonBody(input);
     fc.pre(alone.ok);
     expect(decodeJsonBody(Buffer.concat([input, Buffer.from(' !')]))).toEqual(alone);
   });
-  fc.assert(property, { numRuns: runs });
+  await fc.assert(property, { numRuns: runs });
 });
 
-test('base64 is accepted exactly if it is whole groups of four, with line breaks anywhere', () => {
+test('base64 is accepted exactly if it is whole groups of four, with line breaks anywhere', async () => {
   const property = fc.property(inputsOf(grammars.base64), (input) => {
     const joined = input.toString().replaceAll(/[\r\n]/g, '');
     const isValid = /^[A-Za-z0-9+/]*={0,2}$/.test(joined) && joined.length % 4 === 0;
     const decoded = decodeGoBase64(input.toString());
     expect(decoded.ok && decoded.value).toEqual(isValid && Buffer.from(joined, 'base64'));
   });
-  fc.assert(property, { numRuns: runs });
+  await fc.assert(property, { numRuns: runs });
 });

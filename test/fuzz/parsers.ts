@@ -3,7 +3,7 @@ import { buffer } from 'node:stream/consumers';
 import { createHash } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import dnsPacket from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { parseRules, policyWarning } from '../../compat/acl/rules.ts';
 import { translateRules } from '../../compat/acl/translate-rules.ts';

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { publishedSchemas } from '../../migration/report/json-schema.ts';
 
 // Reports that fit the schema, but that no gateway would write.

@@ -1,9 +1,9 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Chunks } from '../../src/kernel/chunks.ts';
 import { FrameReader } from '../../src/wire/frame-reader.ts';
 
-test('collected chunks come back as the same bytes, whatever their sizes and whenever they are taken', () => {
+test('collected chunks come back as the same bytes, whatever their sizes and whenever they are taken', async () => {
   const steps = fc.array(fc.oneof(fc.nat(9), fc.nat(80_000), fc.constant('take' as const)), {
     maxLength: 30,
   });
@@ -16,7 +16,7 @@ test('collected chunks come back as the same bytes, whatever their sizes and whe
     }
     expect(Buffer.concat([...taken, ...chunks.take()]).equals(Buffer.concat(given))).toBe(true);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 test('a million chunks of one byte are kept as a few dozen objects', () => {

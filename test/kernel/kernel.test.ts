@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { bytesEqual, compareBytes, decode, encode } from '../../src/kernel/codec.ts';
 import { freshIndex, suffixCount, nextStamp } from '../../src/kernel/stamp.ts';
 import { compareUtf8, prefixEnd } from '../../src/kernel/utf8-order.ts';
@@ -32,15 +32,15 @@ function utf8(a: string, b: string): number {
 }
 
 describe('UTF-8 order', () => {
-  test('compareUtf8 has the same sign as a comparison of the bytes', () => {
-    fc.assert(
+  test('compareUtf8 has the same sign as a comparison of the bytes', async () => {
+    await fc.assert(
       fc.property(text, text, (a, b) => expect(Math.sign(compareUtf8(a, b))).toBe(utf8(a, b))),
       { numRuns: 2000 },
     );
   });
 
-  test('a string starts with a prefix exactly when it lies between the prefix and its end', () => {
-    fc.assert(
+  test('a string starts with a prefix exactly when it lies between the prefix and its end', async () => {
+    await fc.assert(
       fc.property(text, text, text, (prefix, other, tail) => {
         const end = prefixEnd(prefix);
         for (const s of [other, prefix + tail, prefix, tail + prefix]) {
@@ -64,8 +64,8 @@ describe('UTF-8 order', () => {
 describe('stamps and indexes', () => {
   const clock = fc.array(fc.integer({ min: 0, max: 2 ** 52 }), { minLength: 1, maxLength: 30 });
 
-  test('stamps and indexes always rise, even when the clock falls, and are not behind the clock', () => {
-    fc.assert(
+  test('stamps and indexes always rise, even when the clock falls, and are not behind the clock', async () => {
+    await fc.assert(
       fc.property(clock, (readings) => {
         let highest = 0;
         for (const nowUs of readings) {
@@ -79,8 +79,8 @@ describe('stamps and indexes', () => {
     );
   });
 
-  test('a fresh index is above all shown before, and equals no stamp and no index of another index suffix', () => {
-    fc.assert(
+  test('a fresh index is above all shown before, and equals no stamp and no index of another index suffix', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.nat(), fc.nat(suffixCount - 1), (highest, nowUs, indexSuffix) => {
         const index = freshIndex(highest, nowUs, indexSuffix);
         expect(index).toBeGreaterThan(highest);
@@ -91,7 +91,7 @@ describe('stamps and indexes', () => {
 });
 
 describe('the codec', () => {
-  test('decodes equal values: 64-bit integers, large numbers, bytes, any text', () => {
+  test('decodes equal values: 64-bit integers, large numbers, bytes, any text', async () => {
     const value = fc.letrec((tie) => ({
       node: fc.oneof(
         { maxDepth: 3 },
@@ -114,11 +114,11 @@ describe('the codec', () => {
         ),
       ),
     })).node;
-    fc.assert(fc.property(value, (one) => expect(decode(encode(one))).toEqual(one)));
+    await fc.assert(fc.property(value, (one) => expect(decode(encode(one))).toEqual(one)));
   });
 
-  test('encodes equal objects to equal bytes, in whatever order their fields were set', () => {
-    fc.assert(
+  test('encodes equal objects to equal bytes, in whatever order their fields were set', async () => {
+    await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.nat(), { noNullPrototype: true }), (object) => {
         const reversed = Object.fromEntries(Object.entries(object).toReversed());
         expect(bytesEqual(encode(object), encode(reversed))).toBe(true);
@@ -126,8 +126,8 @@ describe('the codec', () => {
     );
   });
 
-  test('compares bytes as memcmp does, and a prefix as less than the whole', () => {
-    fc.assert(
+  test('compares bytes as memcmp does, and a prefix as less than the whole', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 4 }), fc.uint8Array({ maxLength: 4 }), (a, b) => {
         expect(Math.sign(compareBytes(a, b))).toBe(Buffer.compare(a, b));
         expect(bytesEqual(a, b)).toBe(Buffer.compare(a, b) === 0);

@@ -1,10 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TimerQueue } from '../../src/kernel/timer-queue.ts';
 
 describe('a timer queue', () => {
-  test('gives items back in the order of their times', () => {
-    fc.assert(
+  test('gives items back in the order of their times', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(1000)), (times) => {
         const queue = new TimerQueue<number>();
         for (const time of times) queue.push(time, time);

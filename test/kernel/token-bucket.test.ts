@@ -1,10 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TokenBucket } from '../../src/kernel/token-bucket.ts';
 
 describe('a token bucket', () => {
-  test('never lets more pass than its burst and its rate', () => {
-    fc.assert(
+  test('never lets more pass than its burst and its rate', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(50), fc.integer({ min: 1, max: 2000 }))), (asked) => {
         const bucket = new TokenBucket(10_000, 2000, 0);
         let nowMs = 0;

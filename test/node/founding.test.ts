@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   decideFounding,
   foundingTags,
@@ -142,8 +142,8 @@ const id = (i: number): string => `id-${i}`;
 describe('whatever happens to messages', () => {
   const step = fc.record({ from: fc.nat(7), to: fc.nat(7), look: fc.boolean() });
 
-  test('two founders never knew of a common gateway', () => {
-    fc.assert(
+  test('two founders never knew of a common gateway', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 8 }),
         fc.integer({ min: 2, max: 4 }),
@@ -162,8 +162,8 @@ describe('whatever happens to messages', () => {
     );
   });
 
-  test('exactly one founds as soon as all have heard each other, if there are enough', () => {
-    fc.assert(
+  test('exactly one founds as soon as all have heard each other, if there are enough', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 8 }),
         fc.integer({ min: 2, max: 4 }),

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decideLeaf } from '../../migration/replication/rules/leaf-decision.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { phaseRules, PhaseTable } from '../../src/state/migration/rules.ts';
@@ -264,10 +264,10 @@ function expectMirrored({ gateways, source }: Run): void {
   }
 }
 
-test('however zones are lent and taken back, all replicas end equal, late relays are conflicts, and lent keys are as at Consul', () => {
+test('however zones are lent and taken back, all replicas end equal, late relays are conflicts, and lent keys are as at Consul', async () => {
   let steps = 0;
   let conflicts = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(opArbitrary(false), { minLength: 10, maxLength: 80, size: 'max' }), (ops) => {
       const ran = run(ops);
       steps += ran.steps;
@@ -290,9 +290,9 @@ test('however zones are lent and taken back, all replicas end equal, late relays
   expect(conflicts).toBeGreaterThan(0);
 });
 
-test('however lent zones are taken over, all replicas end equal, and lent keys are as at Consul', () => {
+test('however lent zones are taken over, all replicas end equal, and lent keys are as at Consul', async () => {
   let steps = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(opArbitrary(true), { minLength: 10, maxLength: 80, size: 'max' }), (ops) => {
       const ran = run(ops);
       steps += ran.steps;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LogEntry, OriginId, ReplicatedRecord } from '../../src/crdt/log-entry.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { topic } from '../../src/state/topics.ts';
@@ -267,8 +267,8 @@ describe('entries that are delivered anyhow', () => {
     { minLength: 1, maxLength: 25 },
   );
 
-  test('reordered, duplicated or in part give the same state, which is that of all writes in order', () => {
-    fc.assert(
+  test('reordered, duplicated or in part give the same state, which is that of all writes in order', async () => {
+    await fc.assert(
       fc.property(writes, fc.array(fc.nat(), { maxLength: 60 }), (list, choices) => {
         const gateways = ['a', 'b', 'c'].map((name) => new Gateway(name));
         const [root] = gateways as [Gateway, Gateway, Gateway];

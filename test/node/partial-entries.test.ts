@@ -1,5 +1,5 @@
 import { describe, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import { highestReusedSeq } from '../../src/replication/seq-reuse.ts';
 import { EntryApplier } from '../../src/replication/entry-applier.ts';
@@ -155,11 +155,11 @@ describe('a partial entry', () => {
     expect([b.gateway.text('x'), b.gateway.text('y')]).toEqual(['1', '2']);
   });
 
-  test('never shows in part, whatever is written and fetched when', () => {
+  test('never shows in part, whatever is written and fetched when', async () => {
     const write = fc.uniqueArray(fc.constantFrom(...keys), { minLength: 1 });
     const ask = fc.tuple(fc.nat(30), fc.nat(3));
     const step = fc.oneof(fc.record({ write }), fc.record({ ask }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const [a, b] = pair();
         const written: (readonly string[])[] = [];

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { SqliteStore } from '../../src/io/store/sqlite/store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -81,7 +81,7 @@ describe('indexes', () => {
     expect(again).toBeGreaterThan(gone);
   });
 
-  test('indexes rise strictly whatever the clock does, and also across restarts', () => {
+  test('indexes rise strictly whatever the clock does, and also across restarts', async () => {
     const jumps = fc.array(
       fc.record({
         clockUs: fc.integer({ min: 0, max: 2 * startUs }),
@@ -90,7 +90,7 @@ describe('indexes', () => {
       }),
       { minLength: 1, maxLength: 20 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(jumps, (steps) => {
         const machine = new Machine();
         let last = machine.replica.highestIndex as number;

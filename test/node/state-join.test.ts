@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { noteLostRows } from '../../src/node/startup/damage.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { seenOfAll, startCursor } from '../../src/replication/log.ts';
@@ -218,7 +218,7 @@ describe('joining whole state', () => {
     expect(a.restarted().collectedBelow).toBe(deleted + 1);
   });
 
-  test('gives the same state as merging all entries, whatever was written, collected and joined before', () => {
+  test('gives the same state as merging all entries, whatever was written, collected and joined before', async () => {
     const ops = fc.array(
       fc.oneof(
         {
@@ -238,7 +238,7 @@ describe('joining whole state', () => {
       ),
       { maxLength: 40 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(ops, (list) => {
         const all = ['a', 'b', 'c'].map((name) => new Gateway(name));
         const [a, , away] = all as [Gateway, Gateway, Gateway];

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LogEntry } from '../../src/crdt/log-entry.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { decodeMessage, encodeMessage, type Message } from '../../src/node/message.ts';
@@ -142,7 +142,7 @@ describe('every other gateway can decode and store what an owner accepts', () =>
       }
   });
 
-  test('any command, with several such fields and letters of any width', () => {
+  test('any command, with several such fields and letters of any width', async () => {
     const commands = fc.constantFrom(...Object.values(samples)).chain((sample) => {
       const leaves = fieldsOf(sample).filter(
         (path) =>
@@ -157,7 +157,7 @@ describe('every other gateway can decode and store what an owner accepts', () =>
       );
       return fc.tuple(fc.constant(sample), fc.array(change, { maxLength: 4 }));
     });
-    fc.assert(
+    await fc.assert(
       fc.property(commands, ([sample, changes]) => {
         let command = sample;
         for (const [path, n, letter] of changes)

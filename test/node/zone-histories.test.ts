@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { hasSeq, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -160,8 +160,8 @@ function expectAlike(gateways: readonly Gateway[]): void {
   }
 }
 
-test('however zones are delegated and whenever entries arrive, no accepted write is undone', () => {
-  fc.assert(
+test('however zones are delegated and whenever entries arrive, no accepted write is undone', async () => {
+  await fc.assert(
     fc.property(fc.array(opArbitrary(false), { maxLength: 60 }), (ops) => {
       const { gateways, accepted } = run(ops);
       expectAlike(gateways);
@@ -214,8 +214,8 @@ function unexplained({ gateways, accepted }: Run): readonly string[] {
   return problems;
 }
 
-test('however zones are taken over, all replicas end equal, and writes that no longer count are conflicts', () => {
-  fc.assert(
+test('however zones are taken over, all replicas end equal, and writes that no longer count are conflicts', async () => {
+  await fc.assert(
     fc.property(fc.array(opArbitrary(true), { maxLength: 60 }), (ops) => {
       const ran = run(ops);
       expectAlike(ran.gateways);

@@ -285,7 +285,7 @@ describe('an older Node, where the package of a newer one is missing,', () => {
     const ran = await runCommand(join(node20, 'node'), [join(bare, 'bin/grapevine.js'), 'agent', '-dev']);
     expect(ran.code).toBe(1);
     expect(ran.stdout + ran.stderr).toMatch(
-      /^grapevine needs Node 22\.14 or later, and this is Node 20\.\d+\.\d+: install .+\n$/,
+      /^grapevine needs Node 26 or later, and this is Node 20\.\d+\.\d+: install .+\n$/,
     );
   });
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { LogEntry, OriginId } from '../../src/crdt/log-entry.ts';
 import { countSeqs, headOf, missingRanges } from '../../src/crdt/seq-ranges.ts';
 import type { Instant } from '../../src/kernel/instant.ts';
@@ -97,8 +97,8 @@ function deliver(
 /** The contract of `ReplicatedLog`, for every class that implements it. */
 export function describeReplicatedLog(name: string, logs: LogsUnderTest): void {
   describe(`${name}: the log of a gateway`, () => {
-    test('reading it answers every seen seq once, the newest first', () => {
-      fc.assert(
+    test('reading it answers every seen seq once, the newest first', async () => {
+      await fc.assert(
         fc.property(writes, (all) => {
           const writer = filled(logs, all);
           const { origin } = writer.log;
@@ -110,8 +110,8 @@ export function describeReplicatedLog(name: string, logs: LogsUnderTest): void {
       );
     });
 
-    test('entries delivered in any order, any number of times, give the same registers, and all are seen', () => {
-      fc.assert(
+    test('entries delivered in any order, any number of times, give the same registers, and all are seen', async () => {
+      await fc.assert(
         fc.property(writes, fc.func(fc.nat()), fc.nat(3), (all, rank, twice) => {
           const writer = filled(logs, all);
           const { origin, nodeId } = writer.log;
@@ -171,8 +171,8 @@ export function describeReplicatedLog(name: string, logs: LogsUnderTest): void {
       expect(older?.records).toEqual([]);
     });
 
-    test('pages of any size have the same registers in the same order', () => {
-      fc.assert(
+    test('pages of any size have the same registers in the same order', async () => {
+      await fc.assert(
         fc.property(writes, fc.integer({ min: 1, max: 5 }), (all, rowsMax) => {
           const writer = filled(logs, all);
           const whole = rowsOf(writer);
@@ -185,8 +185,8 @@ export function describeReplicatedLog(name: string, logs: LogsUnderTest): void {
       );
     });
 
-    test('joining all pages with their context gives the same state as merging all entries', () => {
-      fc.assert(
+    test('joining all pages with their context gives the same state as merging all entries', async () => {
+      await fc.assert(
         fc.property(writes, fc.integer({ min: 1, max: 5 }), fc.nat(30), (all, rowsMax, before) => {
           const writer = filled(logs, all);
           const { origin, nodeId } = writer.log;

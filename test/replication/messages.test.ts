@@ -1,16 +1,16 @@
 import { describe, expect, test } from '@jest/globals';
-import fc, { type Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { replicationMessage, type ReplicationMessage } from '../../src/replication/messages.ts';
 import { bodyBytes, chunked, packetBytes, streamChunkBytes } from '../../src/replication/sizes.ts';
 import { decode } from '../../src/kernel/codec.ts';
 import { fromBytes, MalformedError, toBytes } from '../../src/wire/schema.ts';
 
-const hex = (digits: number): Arbitrary<string> =>
+const hex = (digits: number): fc.Arbitrary<string> =>
   fc
     .array(fc.nat(15), { minLength: digits, maxLength: digits })
     .map((ns) => ns.map((n) => n.toString(16)).join(''));
-const origin = hex(32) as Arbitrary<OriginId>;
+const origin = hex(32) as fc.Arbitrary<OriginId>;
 const by = fc.uuid();
 const seq = fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER });
 const id = fc.integer({ min: 0, max: 0xffff_ffff });
@@ -40,7 +40,7 @@ const originSeen = fc.record({ origin, nodeId: by, seen: ranges });
 
 /** Random fields for every kind of message. A new kind does not compile until it is here. */
 const kinds: {
-  [K in ReplicationMessage['kind']]: Arbitrary<Omit<Extract<ReplicationMessage, { kind: K }>, 'kind'>>;
+  [K in ReplicationMessage['kind']]: fc.Arbitrary<Omit<Extract<ReplicationMessage, { kind: K }>, 'kind'>>;
 } = {
   dots: fc.record({ tag: uint16, lead: fc.boolean(), origin, nodeId: fc.option(by), dots: bodies, context }),
   ack: fc.record({ by: id, tags: fc.array(uint16, { maxLength: 9 }) }),
@@ -129,9 +129,9 @@ function decodes(bytes: Uint8Array): boolean {
 }
 
 describe('messages', () => {
-  test.each(Object.entries(kinds))('%s is decoded as it was encoded', (kind, fields) => {
-    fc.assert(
-      fc.property(fields as Arbitrary<object>, (rest) => {
+  test.each(Object.entries(kinds))('%s is decoded as it was encoded', async (kind, fields) => {
+    await fc.assert(
+      fc.property(fields as fc.Arbitrary<object>, (rest) => {
         const message = { kind, ...rest } as ReplicationMessage;
         expect(fromBytes(replicationMessage, toBytes(replicationMessage, message), 'message')).toEqual(
           message,
@@ -141,7 +141,7 @@ describe('messages', () => {
     );
   });
 
-  test('damaged bytes cause a MalformedError and nothing else', () => {
+  test('damaged bytes cause a MalformedError and nothing else', async () => {
     const some = {
       kind: 'want',
       by: '00000000-0000-4000-8000-000000000001',
@@ -149,7 +149,7 @@ describe('messages', () => {
       ranges: [],
     };
     const good = toBytes(replicationMessage, some as unknown as ReplicationMessage);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.nat(good.length - 1), fc.nat(255))),
         fc.nat(good.length),
@@ -205,8 +205,8 @@ describe('cutting entries into messages', () => {
     records: fc.array(fc.record({ size: fc.nat(3000) }), { minLength: 0, maxLength: 4 }),
   });
 
-  test('keeps their order and the size limits of packets and streams, and sends an entry that is too large alone', () => {
-    fc.assert(
+  test('keeps their order and the size limits of packets and streams, and sends an entry that is too large alone', async () => {
+    await fc.assert(
       fc.property(fc.array(entry, { minLength: 1, maxLength: 60 }), (made) => {
         const entries = made.map(({ seq: n, records }) => ({
           seq: n,

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { hashText } from '../../src/replication/hash.ts';
 import { OriginTable } from '../../src/replication/origin-table.ts';
@@ -9,11 +9,11 @@ describe('the digest of everything that was seen', () => {
   const originOf = (i: number): OriginId =>
     hashText(`origin ${i}`).toString(16).replace('-', 'f').padStart(32, '0') as OriginId;
 
-  test('depends only on which entries were seen, not on their order', () => {
+  test('depends only on which entries were seen, not on their order', async () => {
     const entries = fc.uniqueArray(fc.tuple(fc.nat(5), fc.integer({ min: 1, max: 8 })), {
       selector: ([origin, seq]) => `${origin} ${seq}`,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(entries, fc.func(fc.nat()), (seen, rank) => {
         const digestOf = (order: readonly (readonly [number, number])[]): number => {
           const log = new FakeLog(originOf(99), '00000000-0000-4000-8000-000000000001');

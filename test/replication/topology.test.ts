@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { Topology, type Peer } from '../../src/replication/topology.ts';
 
@@ -42,8 +42,8 @@ function reached(all: ReadonlyMap<string, Topology>, writer: number, lead?: { id
 }
 
 describe('the trees of a topology', () => {
-  test('every member gets every entry exactly once', () => {
-    fc.assert(
+  test('every member gets every entry exactly once', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 1, max: 30 }), { minLength: 1, maxLength: 4 }),
         fc.nat(),

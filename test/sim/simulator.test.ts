@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { must } from '../../src/kernel/assert.ts';
 import type { Channel } from '../../src/wire/channel.ts';
 import { MemoryStore } from '../support/memory-store.ts';
@@ -47,8 +47,8 @@ describe('random numbers', () => {
   });
 });
 
-test('events happen in the order of their times, and in the order of planning where those are equal', () => {
-  fc.assert(
+test('events happen in the order of their times, and in the order of planning where those are equal', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(20), { maxLength: 200 }), (times) => {
       const queue = new EventQueue();
       const happened: number[] = [];

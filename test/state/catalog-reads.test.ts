@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { catalogRoutes } from '../../compat/routes/catalog/catalog.ts';
 import { healthRoutes } from '../../compat/routes/catalog/health.ts';
 import type { CatalogCommand } from '../../src/state/catalog/catalog.ts';
@@ -137,8 +137,8 @@ describe('reads of the catalog', () => {
     expect(fixture.evaluate(routes, '/v1/health/node/n1').index).toBeGreaterThanOrEqual(before);
   });
 
-  test('a changed answer has a higher index and wakes its watchers, and no index falls', () => {
-    fc.assert(
+  test('a changed answer has a higher index and wakes its watchers, and no index falls', async () => {
+    await fc.assert(
       fc.property(fc.array(command, { minLength: 1, maxLength: 25 }), (commands) => {
         const fixture = new StateFixture();
         for (const each of commands) {

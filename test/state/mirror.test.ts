@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
 import { mirrorState, type MirrorApplied, type MirrorRecord } from '../../src/state/migration/mirror.ts';
 import { getSession } from '../../src/state/sessions/sessions.ts';
@@ -60,29 +60,34 @@ function checkRecord(stamp: number, status: string | null): MirrorRecord {
 }
 
 describe('applying what a source decided', () => {
-  test('the highest version of each key wins, whatever the order and number of deliveries', () => {
+  test('the highest version of each key wins, whatever the order and number of deliveries', async () => {
     const records = fc
       .uniqueArray(
         fc.record({ key: fc.constantFrom('a', 'b', 'c'), stamp: fc.integer({ min: 1, max: 20 }) }),
         { selector: ({ key, stamp }) => `${key}/${stamp}`, maxLength: 20 },
       )
       .map((all) => all.map(({ key, stamp }) => kv(key, stamp, stamp % 3 === 0 ? null : `v${stamp}`)));
-    fc.assert(
-      fc.property(records, fc.infiniteStream(fc.nat()), fc.nat(3), (all, chance, repeats) => {
-        const expected: Record<string, string> = {};
-        for (const key of ['a', 'b', 'c']) {
-          const last = all.filter((record) => record.key === key).toSorted((x, y) => y.stamp - x.stamp)[0];
-          if (last?.value) expected[key] = `v${last.stamp}`;
-        }
-        const fixture = new StateFixture();
-        const shuffled = all
-          .flatMap((record) => Array.from({ length: 1 + repeats }, () => record))
-          .map((record) => ({ record, at: chance.next().value as number }))
-          .toSorted((x, y) => x.at - y.at)
-          .map(({ record }) => record);
-        for (const record of shuffled) apply(fixture, [record]);
-        expect(shown(fixture)).toEqual(expected);
-      }),
+    await fc.assert(
+      fc.property(
+        records,
+        fc.iterator(fc.nat(), { minLength: Infinity }),
+        fc.nat(3),
+        (all, chance, repeats) => {
+          const expected: Record<string, string> = {};
+          for (const key of ['a', 'b', 'c']) {
+            const last = all.filter((record) => record.key === key).toSorted((x, y) => y.stamp - x.stamp)[0];
+            if (last?.value) expected[key] = `v${last.stamp}`;
+          }
+          const fixture = new StateFixture();
+          const shuffled = all
+            .flatMap((record) => Array.from({ length: 1 + repeats }, () => record))
+            .map((record) => ({ record, at: chance.next().value as number }))
+            .toSorted((x, y) => x.at - y.at)
+            .map(({ record }) => record);
+          for (const record of shuffled) apply(fixture, [record]);
+          expect(shown(fixture)).toEqual(expected);
+        },
+      ),
     );
   });
 

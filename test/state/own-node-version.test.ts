@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compareVersions, type Version } from '../../src/crdt/version.ts';
 import { ownNodeTerm } from '../../src/state/kinds.ts';
 import {
@@ -24,9 +24,9 @@ function told(held: Held | undefined, timeline: number, index: number, value: He
 }
 
 describe('the version of a node whose name switches between a gateway and a Consul agent', () => {
-  test('is above that of the holder before, however often the name changes hands', () => {
+  test('is above that of the holder before, however often the name changes hands', async () => {
     const owners = fc.array(fc.constantFrom('gateway' as const, 'zone' as const, 'source' as const));
-    fc.assert(
+    await fc.assert(
       fc.property(owners, (hands) => {
         let held: Held = written(undefined, 'gateway', 0, null);
         for (const [i, by] of hands.entries()) {

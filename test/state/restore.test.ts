@@ -1,5 +1,5 @@
 import { describe, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { atOnce } from '../../src/kernel/steps.ts';
 import { ArchiveDiff } from '../../src/state/restore/archive-diff.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -99,7 +99,7 @@ const nodes = (fixture: StateFixture): readonly string[] =>
   [...fixture.store.range(Kind.node, '', undefined)].flatMap((row) => (row.value === null ? [] : [row.key]));
 
 describe('restoring an archive', () => {
-  test('what was compared before and what was written meanwhile come to the same as comparing it all at once', () => {
+  test('what was compared before and what was written meanwhile come to the same as comparing it all at once', async () => {
     const writes = fc.array(
       fc.tuple(fc.constantFrom('a', 'b', 'b/c', 'd', 'é', '😀'), fc.option(fc.constantFrom('1', '2'))),
       { maxLength: 8 },
@@ -110,7 +110,7 @@ describe('restoring an archive', () => {
         else put(fixture, key, value);
       }
     };
-    fc.assert(
+    await fc.assert(
       fc.property(writes, writes, writes, writes, (archived, held, early, late) => {
         const [archive, fixture, other] = [new StateFixture(), new StateFixture(), new StateFixture()];
         write(archive, archived);
@@ -158,12 +158,12 @@ describe('restoring an archive', () => {
     expect(recordKeys).not.toHaveBeenCalled();
   });
 
-  test('the keys become those of the archive; equal ones keep their index, others get a higher one', () => {
+  test('the keys become those of the archive; equal ones keep their index, others get a higher one', async () => {
     const writes = fc.array(
       fc.tuple(fc.constantFrom('a', 'b', 'b/c', 'd', 'é', '😀'), fc.option(fc.constantFrom('1', '2'))),
       { maxLength: 15 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(writes, writes, (archived, present) => {
         const [archive, fixture] = [archived, present].map((list) => {
           const made = new StateFixture();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { SessionTimers } from '../../src/state/sessions/timers.ts';
@@ -82,7 +82,7 @@ describe('session timers', () => {
     expect(timers.due(5200)).toEqual(['a']);
   });
 
-  test('a session expires exactly at its last deadline, whatever happens before', () => {
+  test('a session expires exactly at its last deadline, whatever happens before', async () => {
     const action = fc.oneof(
       fc.record({
         kind: fc.constant('create' as const),
@@ -93,7 +93,7 @@ describe('session timers', () => {
       fc.record({ kind: fc.constant('destroy' as const), id: fc.nat(5) }),
       fc.record({ kind: fc.constant('tick' as const), ms: fc.integer({ min: 0, max: 60 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 80 }), (actions) => {
         const store = new MemoryStore();
         const timers = new SessionTimers({ ttlMsOf, isOwn: (row) => row.origin === 1 });

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { judgeDisk } from '../../compat/fleet/disk-space.ts';
 import { refusalReply } from '../../compat/wire/refusal-reply.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
@@ -121,11 +121,11 @@ test('writes between two samples use the room up', () => {
   expect(['a', 'b', 'c'].map((key) => put(key, 1000))).toEqual([200, 200, 507]);
 });
 
-test('the running count equals a new one, also after failed transactions', () => {
+test('the running count equals a new one, also after failed transactions', async () => {
   const verbs = fc.constantFrom<KvVerb>('set', 'cas', 'delete', 'delete-tree');
   const op = fc.tuple(verbs, fc.constantFrom('job/', 'job/é', 'job0', '😀'), fc.nat(3000));
   const counts = (): readonly number[] => ['job/', ''].map((prefix) => store.bytesBelow(prefix));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(op, { maxLength: 4 }), (ops) => {
       txn(...ops);
       const running = counts();

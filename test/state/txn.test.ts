@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
 import { isReadOnly, type KvVerb, type TxnOp, type TxnOutcome } from '../../src/state/kv/txn.ts';
 import type { Row } from '../../src/state/store.ts';
@@ -151,7 +151,7 @@ describe('transactions', () => {
     expect(isReadOnly({ kind: 'txn', ops: [kv('delete-cas', 'a')] })).toBe(false);
   });
 
-  test('a transaction with any failure leaves every row, index and topic as it was', () => {
+  test('a transaction with any failure leaves every row, index and topic as it was', async () => {
     const verbs: readonly KvVerb[] = [
       'set',
       'delete',
@@ -168,7 +168,7 @@ describe('transactions', () => {
         value: fc.string(),
       })
       .map(({ verb, key, value }) => kv(verb, key, { value }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(op, { maxLength: 12 }), fc.array(op, { maxLength: 12 }), (first, second) => {
         const fixture = new StateFixture();
         fixture.step({ kind: 'txn', ops: first });

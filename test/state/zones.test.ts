@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MemoryStore } from '../support/memory-store.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import { encodeValue, type ZoneValue } from '../../src/state/values.ts';
@@ -11,9 +11,9 @@ function zone(prefix: string): ZoneValue {
 }
 
 describe('zones', () => {
-  test('a key belongs to the zone with the longest matching prefix, whatever the order of zones', () => {
+  test('a key belongs to the zone with the longest matching prefix, whatever the order of zones', async () => {
     const prefixes = ['', 'a', 'a/', 'a/b', 'ab', '\u{1f600}'];
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.subarray(prefixes).chain((some) => fc.shuffledSubarray(some, { minLength: some.length })),
         fc

@@ -21,6 +21,7 @@ export default class Environment extends TestEnvironment {
     vm.createContext = () => createContext(vm.constants.DONT_CONTEXTIFY);
     super(config, context);
     vm.createContext = createContext;
+    acceptErrorsOfNode(this.global.Error);
     this.#timeoutMsMin = config.globalConfig.testTimeout;
     this.#sharesFleets = /\/test\/(fleet|released|migration\/(proof|steps|operators))\//.test(
       context.testPath,
@@ -33,6 +34,16 @@ export default class Environment extends TestEnvironment {
     const timed = event.hook ?? event.test;
     if (timed !== undefined) timed.timeout = Math.max(timed.timeout ?? state.testTimeout, this.#timeoutMsMin);
   }
+}
+
+/** Node's own modules throw the `Error` of the outer context. In the program it is the only one, and libraries test for it. */
+function acceptErrorsOfNode(InnerError) {
+  const isInstance = Function.prototype[Symbol.hasInstance];
+  Object.defineProperty(InnerError, Symbol.hasInstance, {
+    value(error) {
+      return isInstance.call(this, error) || (this === InnerError && error instanceof Error);
+    },
+  });
 }
 
 /** The tests below one `beforeAll` share its fleet, and are steps of one test. So `-t` runs a step after those before it. */

@@ -1,5 +1,5 @@
 import { jest } from '@jest/globals';
-import type fastCheck from 'fast-check';
+import type * as fastCheck from 'fast-check';
 
 // The suite says the same thing each time it runs: properties start from one seed. `npm run sim -- properties` draws fresh ones, and
 // what it finds becomes a test of its own.

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { keyRowOf } from '../../src/io/store/snapshot.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -32,11 +32,11 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
       }
     }
 
-    test('a scan shows a range as it was when the scan began, whatever is written and rolled back meanwhile', () => {
+    test('a scan shows a range as it was when the scan began, whatever is written and rolled back meanwhile', async () => {
       const from = fc.constantFrom('', 'a', 'é');
       const to = fc.constantFrom(undefined, 'b', '\uffff');
       const writes = fc.array(transaction, { maxLength: 12 });
-      fc.assert(
+      await fc.assert(
         fc.property(writes, writes, from, to, (before, during, start, end) => {
           withStore((store) => {
             const all = withRisingIndexes([...before, ...during]);
@@ -67,8 +67,8 @@ export function describeScans(title: string, open: () => StoreUnderTest): void {
       );
     });
 
-    test('all retained states stay readable, whatever is written and rolled back since', () => {
-      fc.assert(
+    test('all retained states stay readable, whatever is written and rolled back since', async () => {
+      await fc.assert(
         fc.property(fc.array(transaction, { maxLength: 20 }), (writes) => {
           withStore((store) => {
             const moments = new Map<number, readonly unknown[]>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
 import { scanKeys } from '../../src/state/scan-rows.ts';
 import type { Row, Store } from '../../src/state/store.ts';

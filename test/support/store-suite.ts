@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Kind } from '../../src/state/kinds.ts';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import {
@@ -476,8 +476,8 @@ export function describeStore(title: string, open: () => StoreUnderTest): void {
       });
     });
 
-    test('any sequence of transactions leaves the state that a plain model of it has, also after reopening', () => {
-      fc.assert(
+    test('any sequence of transactions leaves the state that a plain model of it has, also after reopening', async () => {
+      await fc.assert(
         fc.property(fc.array(transaction, { maxLength: 12 }).map(withRisingIndexes), (transactions) =>
           withStore((store, under) => {
             const model = new ModelStore();

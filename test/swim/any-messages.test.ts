@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { MemberUpdate, SwimMessage } from '../../src/swim/messages.ts';
 import { lanProfile } from '../../src/swim/profile.ts';
 import { swimMessage } from '../../src/swim/messages.ts';
@@ -32,8 +32,8 @@ function told(message: SwimMessage): readonly MemberUpdate[] {
 }
 
 describe('any messages that can be decoded', () => {
-  test('throw nothing, lower no incarnation, and make this member raise only its own', () => {
-    fc.assert(
+  test('throw nothing, lower no incarnation, and make this member raise only its own', async () => {
+    await fc.assert(
       fc.property(fc.array(happening, { maxLength: 40 }), (happenings) => {
         const one = new OneMember(4);
         /** The highest incarnation of each member that any message has named. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { coordinateOrigin } from '../../src/swim/coordinates.ts';
 import type { MemberUpdate, SwimMessage } from '../../src/swim/messages.ts';
 import { factsOf, idOf } from './pool.ts';

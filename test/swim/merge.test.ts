@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { Member } from '../../src/swim/member.ts';
 import { memberHash, mergeMember } from '../../src/swim/merge.ts';
 import type { MemberUpdate } from '../../src/swim/messages.ts';
@@ -42,8 +42,8 @@ const start: Member = {
 };
 
 describe('merging updates of a member', () => {
-  test('gives the same result in any order, however often each comes', () => {
-    fc.assert(
+  test('gives the same result in any order, however often each comes', async () => {
+    await fc.assert(
       fc.property(
         fc
           .array(told, { maxLength: 12 })
@@ -60,8 +60,8 @@ describe('merging updates of a member', () => {
     );
   });
 
-  test('never lowers an incarnation, and never makes one that is in no update', () => {
-    fc.assert(
+  test('never lowers an incarnation, and never makes one that is in no update', async () => {
+    await fc.assert(
       fc.property(fc.array(told, { minLength: 1, maxLength: 12 }), (updates) => {
         let current: Member | undefined;
         for (const update of updates) {
@@ -75,8 +75,8 @@ describe('merging updates of a member', () => {
     );
   });
 
-  test('answers the same object when nothing changes', () => {
-    fc.assert(
+  test('answers the same object when nothing changes', async () => {
+    await fc.assert(
       fc.property(fc.array(told, { minLength: 1, maxLength: 8 }), (updates) => {
         const once = merged(updates, start);
         for (const update of updates) expect(mergeMember(once, update)).toBe(once);
@@ -114,9 +114,9 @@ describe('merging updates of a member', () => {
 });
 
 describe('the roster', () => {
-  test('has a digest that depends only on what it holds', () => {
+  test('has a digest that depends only on what it holds', async () => {
     const change = fc.tuple(fc.nat(5), told);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 30 }), (changes) => {
         const random = seeded(1);
         const roster = new Roster(idOf(0));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { coordinateOrigin } from '../../src/swim/coordinates.ts';
 import { memberFacts } from '../../src/swim/member.ts';
 import {
@@ -24,16 +24,16 @@ function read(bytes: Uint8Array): unknown {
 }
 
 describe('a membership message', () => {
-  test('of any kind is decoded as it was encoded', () => {
-    fc.assert(
+  test('of any kind is decoded as it was encoded', async () => {
+    await fc.assert(
       fc.property(anyMessage, (message) => {
         expect(fromBytes(swimMessage, toBytes(swimMessage, message), 'message')).toEqual(message);
       }),
     );
   });
 
-  test('is never larger than its size was estimated', () => {
-    fc.assert(
+  test('is never larger than its size was estimated', async () => {
+    await fc.assert(
       fc.property(anyUpdate, (update) => {
         const empty = toBytes(swimMessage, gossip(2)).length;
         expect(toBytes(swimMessage, gossip(2, update)).length - empty).toBeLessThanOrEqual(
@@ -53,7 +53,7 @@ describe('a membership message', () => {
     }
   });
 
-  test('is read from any bytes, or they are refused as malformed', () => {
+  test('is read from any bytes, or they are refused as malformed', async () => {
     const damaged = fc
       .tuple(anyMessage, fc.array(fc.tuple(fc.nat(400), fc.nat(255)), { maxLength: 4 }), fc.nat(400))
       .map(([message, changes, length]) => {
@@ -61,7 +61,7 @@ describe('a membership message', () => {
         for (const [at, value] of changes) bytes[at % bytes.length] = value;
         return bytes;
       });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(damaged, fc.uint8Array({ maxLength: 200 })), (bytes) => {
         expect(['message', 'malformed']).toContain(read(bytes));
       }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Awareness } from '../../src/swim/awareness.ts';
 import { Broadcasts, manyUpdates } from '../../src/swim/broadcasts.ts';
 import type { MemberUpdate } from '../../src/swim/messages.ts';
@@ -78,8 +78,8 @@ describe('the health score', () => {
 });
 
 describe('timers', () => {
-  test('run in the order of their times, and cancelled ones never', () => {
-    fc.assert(
+  test('run in the order of their times, and cancelled ones never', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ atMs: fc.nat(1000), cancelled: fc.boolean() }), { maxLength: 60 }),
         (wanted) => {
@@ -184,8 +184,8 @@ describe('queued updates', () => {
     expect(queue.size).toBe(manyUpdates - 1);
   });
 
-  test('are each sent exactly as often as asked, whatever comes between', () => {
-    fc.assert(
+  test('are each sent exactly as often as asked, whatever comes between', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 5 }), fc.array(fc.nat(20), { maxLength: 40 }), (limit, order) => {
         const queue = new Broadcasts(1000);
         const sent = new Map<number, number>();

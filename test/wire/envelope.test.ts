@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   bytesInBody,
   headerBytes,
@@ -28,12 +28,12 @@ function headerOf(id: string, session: Uint8Array, counter: number): Uint8Array 
 }
 
 describe('an envelope', () => {
-  test('is read as it was written', () => {
+  test('is read as it was written', async () => {
     const counters = fc.oneof(
       fc.integer({ min: 1, max: 1000 }),
       fc.integer({ min: 2 ** 31, max: 2 ** 48 - 1 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         cluster,
         fc.uint8Array({ minLength: 8, maxLength: 8 }),
@@ -51,9 +51,9 @@ describe('an envelope', () => {
     );
   });
 
-  test('of any bytes has a header, or a named problem', () => {
+  test('of any bytes has a header, or a named problem', async () => {
     const honest = headerOf('00112233aabbccdd', Uint8Array.of(1, 2, 3, 4, 5, 6, 7, 8), 77);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.uint8Array(),
@@ -79,12 +79,12 @@ describe('an envelope', () => {
 });
 
 describe('a body', () => {
-  test('has the messages that were packed, and the computed length', () => {
+  test('has the messages that were packed, and the computed length', async () => {
     const message = fc.oneof(
       fc.uint8Array({ minLength: 1, maxLength: 40 }),
       fc.constantFrom(127, 128, 300, 16_383, 16_384).map((length) => new Uint8Array(length).fill(length)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(message), (messages) => {
         const body = packBody(messages);
         expect(body).toHaveLength(messages.reduce((sum, { length }) => sum + bytesInBody(length), 0));
@@ -96,9 +96,9 @@ describe('a body', () => {
     );
   });
 
-  test('that was changed on its way has messages within its bytes, or is malformed', () => {
+  test('that was changed on its way has messages within its bytes, or is malformed', async () => {
     const honest = packBody([Uint8Array.of(1, 2, 3), new Uint8Array(300), Uint8Array.of(4)]);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.oneof(
           fc.uint8Array(),
@@ -126,14 +126,14 @@ describe('a body', () => {
 });
 
 describe('a replay window', () => {
-  test('admits each counter once, in any order, and none below its bitmap', () => {
+  test('admits each counter once, in any order, and none below its bitmap', async () => {
     const steps = fc.array(
       fc.oneof(fc.integer({ min: -1100, max: 40 }), fc.integer({ min: -3, max: 3000 })),
       {
         maxLength: 200,
       },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const window = new ReplayWindow();
         const seen = new Set<number>();
@@ -167,9 +167,9 @@ describe('a frame reader', () => {
     return raw;
   };
 
-  test('finds the same frames however the stream is cut', () => {
+  test('finds the same frames however the stream is cut', async () => {
     const frames = fc.array(fc.uint8Array({ maxLength: 50 }), { maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(frames, fc.array(fc.integer({ min: 1, max: 60 }), { minLength: 1 }), (all, cuts) => {
         const stream = Uint8Array.from(all.flatMap((frame) => [...framed(frame)]));
         const reader = new FrameReader(50);

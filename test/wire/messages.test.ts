@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { encode } from '../../src/kernel/codec.ts';
 import { decodeMessage, encodeMessage, type Message } from '../../src/node/message.ts';
@@ -165,9 +165,9 @@ describe('messages between gateways', () => {
     },
   );
 
-  test('that were changed on their way are malformed, or can be written again', () => {
+  test('that were changed on their way are malformed, or can be written again', async () => {
     let read = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(sample, sample, mutations, (one, other, how) => {
         const both = settled(mutate(encodeMessage(one), encodeMessage(other), how));
         if (both !== undefined) read++;
@@ -179,7 +179,7 @@ describe('messages between gateways', () => {
     expect(read).toBeGreaterThan(50);
   });
 
-  test('of any known number with any fields are malformed, or can be written again', () => {
+  test('of any known number with any fields are malformed, or can be written again', async () => {
     const field = fc.oneof(
       fc.nat(9),
       fc.boolean(),
@@ -188,7 +188,7 @@ describe('messages between gateways', () => {
       fc.uint8Array({ minLength: 16, maxLength: 16 }),
       fc.array(fc.nat(3), { maxLength: 3 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(100), fc.array(field, { maxLength: 8 }), (number, fields) => {
         const both = settled(encode([number, fields]));
         expect(both?.[1]).toEqual(both?.[0]);

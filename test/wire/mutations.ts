@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Ways in which bytes change: on a bad link, by a defect, or on purpose. */
 export type Mutation =

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decode, encode } from '../../src/kernel/codec.ts';
 import { anything, fromBytes, MalformedError } from '../../src/wire/schema.ts';
 import { isPlainMessagePack } from '../../src/wire/plain-messagepack.ts';
@@ -35,8 +35,8 @@ function whyNot(raw: Uint8Array): string {
 }
 
 describe('the check before decoding', () => {
-  test('passes everything that the encoder writes', () => {
-    fc.assert(fc.property(data, (value) => expect(isPlainMessagePack(encode(value))).toBe(true)));
+  test('passes everything that the encoder writes', async () => {
+    await fc.assert(fc.property(data, (value) => expect(isPlainMessagePack(encode(value))).toBe(true)));
     for (const value of [
       2n ** 63n,
       -(2n ** 60n),
@@ -51,8 +51,8 @@ describe('the check before decoding', () => {
     }
   });
 
-  test('passes only what can be decoded, apart from maps with forbidden keys', () => {
-    fc.assert(
+  test('passes only what can be decoded, apart from maps with forbidden keys', async () => {
+    await fc.assert(
       fc.property(data, data, mutations, (value, other, how) => {
         const raw = mutate(encode(value), encode(other), how);
         expect(isPlainMessagePack(raw) ? whyNot(raw) : '').toMatch(

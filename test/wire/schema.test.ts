@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { encode } from '../../src/kernel/codec.ts';
 import { endpoint } from '../../src/wire/endpoint.ts';
 import {
@@ -105,16 +105,16 @@ const cases: readonly Case<never>[] = (
 ).map((each) => each as Case<never>);
 
 describe.each(cases)('$name', ({ schema, values }) => {
-  test('reads what it wrote', () => {
-    fc.assert(
+  test('reads what it wrote', async () => {
+    await fc.assert(
       fc.property(values, (value) => {
         expect(fromBytes(schema, toBytes(schema, value), 'it')).toEqual(value);
       }),
     );
   });
 
-  test('reads changed bytes as a value that can be written again, or as malformed', () => {
-    fc.assert(
+  test('reads changed bytes as a value that can be written again, or as malformed', async () => {
+    await fc.assert(
       fc.property(values, values, mutations, (value, other, how) => {
         const raw = mutate(toBytes(schema, value), toBytes(schema, other), how);
         const { written, again } = rewritten(schema, raw);
@@ -124,8 +124,8 @@ describe.each(cases)('$name', ({ schema, values }) => {
     );
   });
 
-  test('reads any plain data as a value, or as malformed', () => {
-    fc.assert(
+  test('reads any plain data as a value, or as malformed', async () => {
+    await fc.assert(
       fc.property(fc.oneof(plain.map(encode), fc.uint8Array()), (raw) => {
         const { written, again } = rewritten(schema, raw);
         expect(again).toEqual(written);

@@ -167,5 +167,5 @@ function pemOf(certificate: X509Certificate): string {
 }
 
 async function pemOfKey(key: webcrypto.CryptoKey): Promise<string> {
-  return KeyObject.from(key).export({ type: 'sec1', format: 'pem' }).toString();
+  return KeyObject.from(key).export({ type: 'sec1', format: 'pem' });
 }

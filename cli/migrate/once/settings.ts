@@ -141,12 +141,9 @@ function resolveSide(flags: ClientFlags, set: ConsulEnvironment, names: TlsNames
   const side = resolveConnection(flags, { ...set, isSecure: false });
   if (!side.ok) return side;
   const own = side.value.tls;
-  // Node 22.14 can list only its own.
-  const defaults = (): readonly string[] =>
-    typeof tls.getCACertificates === 'function' ? tls.getCACertificates() : tls.rootCertificates;
   const widened = own.ca !== undefined &&
     !flags.caFile &&
-    !flags.caPath && { ca: [own.ca, ...defaults()].join('\n') };
+    !flags.caPath && { ca: [own.ca, ...tls.getCACertificates()].join('\n') };
   return ok({ ...side.value, tls: { ...own, ...widened }, tlsNames: names });
 }
 

@@ -186,7 +186,7 @@ export function integerOf(value: Value): number {
 }
 
 function compare(a: Value, b: Value): number {
-  if (typeof a !== typeof b || typeof a === 'object')
+  if (typeof a !== typeof b || typeof a === 'object' || typeof b === 'object')
     throw new TemplateError('incompatible types for comparison');
   return a === b ? 0 : a < b ? -1 : 1;
 }

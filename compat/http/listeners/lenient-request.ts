@@ -1,6 +1,7 @@
 import type { Server } from 'node:http';
 import type { Socket } from 'node:net';
-import { Duplex, PassThrough } from 'node:stream';
+import { PassThrough } from 'node:stream';
+import { duplexOf } from '../../connections/duplex-of.ts';
 import { TLSSocket } from 'node:tls';
 import type { ClientError } from './client-error.ts';
 
@@ -46,7 +47,7 @@ export function serveRepaired(server: Server, socket: Socket, request: Buffer): 
   for (const event of ['data', 'end']) socket.removeAllListeners(event);
   const input = new PassThrough();
   input.write(request);
-  const connection = Duplex.from({ readable: socket.pipe(input), writable: socket });
+  const connection = duplexOf(socket.pipe(input), socket);
   const { remoteAddress, remotePort } = socket;
   // An HTTPS server would begin another handshake with a `connection`.
   const event = socket instanceof TLSSocket ? 'secureConnection' : 'connection';

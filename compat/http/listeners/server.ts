@@ -426,8 +426,9 @@ export class HttpServer {
       this.#options.dispatcher.countRefusal('400', socket.remoteAddress ?? '');
     }
     // A connection that was repaired before is a stream of another kind.
-    if (socket instanceof Socket) socket.destroySoon();
-    else (socket as Duplex).end();
+    const stream = socket as Duplex;
+    if (stream instanceof Socket) stream.destroySoon();
+    else stream.end();
   }
 
   /** Whether all requests of the connection are answered. */

@@ -1,3 +1,4 @@
+import type { EventEmitter } from 'node:events';
 import { countReply } from '../records/count-client.ts';
 import { ServerResponse } from 'node:http';
 import { Readable } from 'node:stream';
@@ -161,7 +162,7 @@ function sendProxied(res: HttpResponse, { status, headers, body }: ProxiedReply)
     res.sendDate = !headers.some((name, at) => at % 2 === 0 && name.toLowerCase() === 'date');
     res.writeHead(status, [...headers]);
   }
-  if (body instanceof Readable) res.once('close', () => body.destroy());
+  if (body instanceof Readable) (res as EventEmitter).once('close', () => body.destroy());
   if (body instanceof Uint8Array) res.end(body);
   else void sendChunks(res, body);
 }

@@ -98,7 +98,7 @@ export class Connection {
     const known = to === undefined ? { peer: this.#sealer.session } : {};
     this.#opener = new Opener(options, { sessionsMax: 1, ...known });
     socket.setNoDelay(true);
-    socket.on('data', (chunk) => this.#take(chunk));
+    socket.on('data', (chunk: Buffer) => this.#take(chunk));
     socket.on('drain', () => this.#isOpen() && events.drained(this));
     socket.on('end', () => {
       // The end may come during a pause, before the last frames were read.

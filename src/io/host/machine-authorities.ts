@@ -26,7 +26,7 @@ let seen = '';
 /**
  * Has every TLS client of this process trust the authorities that the machine trusts, in place of Node's own list, and
  * look for changed ones every minute. Call it before a connection: only the first call costs anything. A machine without
- * authorities, or a Node that cannot change its list (before 22.19), keeps Node's.
+ * authorities keeps Node's.
  */
 export function trustMachineAuthorities(): void {
   if (isWatching) return;
@@ -42,7 +42,7 @@ export function renewMachineAuthorities(): void {
 
 /** One step for each file: a machine has hundreds. */
 function* renewal(): Steps<void> {
-  if (!isWatching || !('setDefaultCACertificates' in tls)) return;
+  if (!isWatching) return;
   if (process.platform === 'darwin' || process.platform === 'win32') {
     if (seen === '') trust(tls.getCACertificates('system'));
     seen = 'system';

@@ -151,17 +151,15 @@ function isEmpty(value: unknown): boolean {
 }
 
 function named(text: string): string {
-  return (
-    text
-      .replaceAll(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, '<uuid>')
-      .replaceAll(/\d{4}-\d\d-\d\d[T ][\d:.]+(Z| \+0000 UTC)/g, '<time>')
-      .replaceAll(/((?:Create|Modify) ?Index"?:? *)\d+/g, '$1<index>')
-      .replaceAll(/(Hash"?: +"?)[\w+/=]+/g, '$1<hash>')
-      .replaceAll(/(to index |Index +|reset index: )\d+/g, '$1<index>')
-      .replaceAll(/(leader +true +3 +)\d+ +/g, '$1<index> ')
-      .replaceAll(/(ID +)\d+-\d+-\d+/g, '$1<snapshot>')
-      .replaceAll(/(Size +)\d+/g, '$1<size>')
-      // Consul lists the keys of a keyring in any order.
-      .replaceAll(/(?:^ +[\w+/]{43}= \[.*\]\n)+/gm, (keys) => keys.split('\n').toSorted().join('\n'))
-  );
+  return text
+    .replaceAll(/[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}/g, '<uuid>')
+    .replaceAll(/\d{4}-\d\d-\d\d[T ][\d:.]+(Z| \+0000 UTC)/g, '<time>')
+    .replaceAll(/((?:Create|Modify) ?Index"?:? *)\d+/g, '$1<index>')
+    .replaceAll(/(Hash"?: +"?)[\w+/=]+/g, '$1<hash>')
+    .replaceAll(/(to index |Index +|reset index: )\d+/g, '$1<index>')
+    .replaceAll(/(leader +true +3 +)\d+ +/g, '$1<index> ')
+    .replaceAll(/(ID +)\d+-\d+-\d+/g, '$1<snapshot>')
+    .replaceAll(/(Size +)\d+/g, '$1<size>')
+    // Consul lists the keys of a keyring in any order.
+    .replaceAll(/(?:^ +[\w+/]{43}= \[.*\]\n)+/gm, (keys) => keys.split('\n').toSorted().join('\n'));
 }

@@ -27,7 +27,7 @@ describeWithTool('tofu', "OpenTofu with Consul's provider", () => {
         TF_VAR_round: String(round),
         // The second round is applied at the gateways.
         TF_VAR_is_current: String(round > 1 || consulIsAtLeast('1.14')),
-        TF_VAR_public_key: String(publicKey.export({ type: 'spki', format: 'pem' })),
+        TF_VAR_public_key: publicKey.export({ type: 'spki', format: 'pem' }),
       };
       const { code, stdout, stderr } = await runCommand('tofu', [...args, '-no-color'], {
         env,

@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { callerWith } from '../../../compat/acl/access-control.ts';
 import { authorizerOf, type Authorizer } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
@@ -23,7 +23,7 @@ test('a rule for half a UTF-8 character covers every name that begins with that 
   expect(rights.allowsKeyTree('a')).toBe(false);
 });
 
-test('a light agent gets the verdicts of the gateway', () => {
+test('a light agent gets the verdicts of the gateway', async () => {
   const name = fc.constantFrom('', 'a', 'ab', 'abc', 'é', 'éa', 'b');
   const rule = fc.tuple(
     fc.constantFrom('service', 'service_prefix'),
@@ -44,7 +44,7 @@ test('a light agent gets the verdicts of the gateway', () => {
       expect(must(hostAuthorizer(told)).allows('service', asked, 'write')).toBe(isAllowed);
     },
   );
-  fc.assert(property, { seed: 47 });
+  await fc.assert(property, { seed: 47 });
 });
 
 test('the response names no key or service of the rules, and tells when the token expires', () => {

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { startGateway } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
@@ -50,7 +50,7 @@ describeRealConsul("what a fleet's own token shows and changes", () => {
     async () => {
       let made = 0;
       await fc.assert(
-        fc.asyncProperty(grants, async ({ own, ofRole, service }) => {
+        fc.property(grants, async ({ own, ofRole, service }) => {
           const [Name, SecretID] = [`p${(made += 1)}`, randomUUID()];
           await makeAtBoth('/v1/acl/policy', { Name, Rules: own });
           if (ofRole !== null) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Policies, and what each allows on the key `app/secret` under the default policy `deny`. */
 export const acceptedSpellings: readonly (readonly [rules: string, level: 'deny' | 'read' | 'write'])[] = [

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 // What clients with random rights ask, of a catalog and keys that both sides hold.
 

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { templates } from '../../../compat/acl/templates.ts';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { startGateway } from '../../support/gateway-process.ts';
@@ -117,7 +117,7 @@ describeRealConsul('the verdicts of a gateway', () => {
     test(
       'are those of Consul for random policies, identities, templates and datacenters',
       async () => {
-        const sameVerdicts = fc.asyncProperty(drawnToken, async ({ own, ofRole, template }) => {
+        const sameVerdicts = fc.property(drawnToken, async ({ own, ofRole, template }) => {
           run++;
           const [token, role] = await Promise.all(
             [own, ofRole].map(async ({ policies, templatedIn, ...identities }) => ({

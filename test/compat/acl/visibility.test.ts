@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { TokenCache } from '../../../compat/acl/token-cache.ts';
 import type { SourceAsker } from '../../../migration/consul/proxy/source-proxy.ts';
 import { SourceTokens } from '../../../migration/acl/source-tokens.ts';
@@ -97,7 +97,7 @@ describeRealConsul('what a token shows and changes', () => {
   test('a gateway shows and changes neither more nor less than Consul, whatever the policy', async () => {
     let made = 0;
     await fc.assert(
-      fc.asyncProperty(policyTexts, async (text) => {
+      fc.property(policyTexts, async (text) => {
         const policy = await atConsul('PUT', '/v1/acl/policy', { Name: `p${(made += 1)}`, Rules: text });
         const { ID } = JSON.parse(policy.text) as { readonly ID: string };
         const created = await atConsul('PUT', '/v1/acl/token', { Policies: [{ ID }] });

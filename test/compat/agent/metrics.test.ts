@@ -201,8 +201,8 @@ describe('the filter', () => {
 });
 
 describe('timings', () => {
-  test('quantiles are within an eighth of the exact value, and within the observed range', () => {
-    fc.assert(
+  test('quantiles are within an eighth of the exact value, and within the observed range', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.double({ min: 0.004, max: 1e5, noNaN: true }), { minLength: 1, maxLength: 50 }),
         fc.constantFrom(0.5, 0.9, 0.99),

@@ -183,8 +183,8 @@ const definitions: fc.Arbitrary<CheckDefinition> = fc.record({
 });
 
 describe('storing', () => {
-  test('a stored definition is read back unchanged', () => {
-    fc.assert(
+  test('a stored definition is read back unchanged', async () => {
+    await fc.assert(
       fc.property(definitions, (definition) => {
         const stored = decoded(renderJson(encodeCheckDefinition(definition)), 'stored');
         expect(stored).toEqual(definition);

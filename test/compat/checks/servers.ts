@@ -1,10 +1,5 @@
 import { once } from 'node:events';
-import {
-  createServer,
-  type IncomingMessage,
-  type Server as HttpServer,
-  type ServerResponse,
-} from 'node:http';
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { createServer as createHttps } from 'node:https';
 import type { AddressInfo, Server } from 'node:net';
 import { gzipSync } from 'node:zlib';
@@ -62,7 +57,7 @@ export async function startWebServer(tls?: {
   return {
     port: started.port,
     close: async () => {
-      (server as HttpServer).closeAllConnections();
+      server.closeAllConnections();
       await started.close();
     },
   };

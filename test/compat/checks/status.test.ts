@@ -39,9 +39,9 @@ describe('thresholds', () => {
     expect(shownBy(limits, results)).toEqual(['passing', undefined, 'warning', 'warning', 'critical']);
   });
 
-  test('without thresholds every result is the new status', () => {
+  test('without thresholds every result is the new status', async () => {
     const limits = { successBeforePassing: 0, failuresBeforeWarning: 0, failuresBeforeCritical: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(statuses), (results) => {
         expect(shownBy(limits, results)).toEqual(results);
       }),
@@ -118,12 +118,12 @@ describe('the output throttle', () => {
     expect(changed).toMatchObject({ verdict: 'publish', state: { dueMs: undefined } });
   });
 
-  test('new outputs without a new status are published at most once per half interval', () => {
+  test('new outputs without a new status are published at most once per half interval', async () => {
     const outputs = fc.constantFrom('a', 'b', 'c', 'd');
     const steps = fc.array(
       fc.tuple(outputs, fc.integer({ min: 0, max: 400 }), fc.double({ min: 0, max: 0.999, noNaN: true })),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         let state = startThrottle(ok);
         let nowMs = 0;
@@ -182,9 +182,9 @@ describe('deregistering critical services', () => {
 });
 
 describe('bounded output', () => {
-  test('a tail buffer keeps the last bytes of a stream', () => {
+  test('a tail buffer keeps the last bytes of a stream', async () => {
     const chunks = fc.array(fc.uint8Array({ maxLength: 30 }));
-    fc.assert(
+    await fc.assert(
       fc.property(chunks, fc.integer({ min: 1, max: 20 }), (all, max) => {
         const tail = new TailBuffer(max);
         const whole = Buffer.concat(all.map((chunk) => Buffer.from(chunk.map((byte) => byte % 128))));

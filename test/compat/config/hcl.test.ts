@@ -85,7 +85,7 @@ describe('HCL 1 as Consul reads it', () => {
     expect(parseHcl(text)).toEqual({ ok: false, error });
   });
 
-  test('values that are written as HCL are read back unchanged', () => {
+  test('values that are written as HCL are read back unchanged', async () => {
     const scalar = fc.oneof(
       fc.string({ unit: 'grapheme' }).filter((text) => !text.includes('${')),
       fc.integer(),
@@ -100,14 +100,14 @@ describe('HCL 1 as Consul reads it', () => {
         tie('object').map((object) => [object]),
       ),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(tree.object, (object) => {
         expect(parsed(write(object as Record<string, HclValue>))).toEqual(JSON.parse(JSON.stringify(object)));
       }),
     );
   });
 
-  test('any text is either parsed or refused, and never throws', () => {
+  test('any text is either parsed or refused, and never throws', async () => {
     const pieces = fc.constantFrom(
       '{',
       '}',
@@ -125,7 +125,7 @@ describe('HCL 1 as Consul reads it', () => {
       '/*',
       ' ',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(pieces, { maxLength: 12 }), (parts) => {
         expect(typeof parseHcl(parts.join('')).ok).toBe('boolean');
       }),

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { DnsConfig } from '../../../compat/config/agent-config.ts';
 import type { DnsServer } from '../../../compat/dns/dns-server.ts';
 import {
@@ -270,7 +270,7 @@ describeRealConsul('DNS compared with a real Consul', () => {
 
     test('generated questions get the same answers', async () => {
       await fc.assert(
-        fc.asyncProperty(question, async (asked) => {
+        fc.property(question, async (asked) => {
           expect(await difference(server, asked)).toBeUndefined();
         }),
         { numRuns: 400 },

@@ -87,7 +87,7 @@ function exchangeTcp(port: number, query: Buffer): Promise<Buffer> {
     socket.setTimeout(answerMsMax, () => socket.destroy(new Error('no answer over TCP')));
     socket.once('error', reject);
     socket.once('end', () => reject(new Error('closed without an answer')));
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       read = Buffer.concat([read, chunk]);
       if (read.length < 2 || read.length < 2 + read.readUInt16BE(0)) return;
       socket.destroy();

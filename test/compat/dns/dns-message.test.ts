@@ -1,6 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { decode, encode } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compressNames } from '../../../compat/dns/compress-names.ts';
 import { MessageReader, withLength } from '../../../compat/dns/tcp-framing.ts';
 
@@ -25,8 +25,8 @@ describe('compression', () => {
     })),
   );
 
-  test('a compressed packet is decoded to the same content and is not longer', () => {
-    fc.assert(
+  test('a compressed packet is decoded to the same content and is not longer', async () => {
+    await fc.assert(
       fc.property(name, fc.array(record, { maxLength: 30 }), (question, answers) => {
         const plain = encode({ type: 'response', questions: [{ name: question, type: 'A' }], answers });
         const compressed = compressNames(plain);
@@ -38,9 +38,9 @@ describe('compression', () => {
 });
 
 describe('messages over TCP', () => {
-  test('messages over TCP are read whole, however the stream is cut', () => {
+  test('messages over TCP are read whole, however the stream is cut', async () => {
     const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 10 });
-    fc.assert(
+    await fc.assert(
       fc.property(messages, fc.array(fc.integer({ min: 1, max: 50 })), (sent, sizes) => {
         const stream = Buffer.concat(sent.map((message) => withLength(Buffer.from(message))));
         const reader = new MessageReader(300);

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { decode, encode } from 'dns-packet';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MessageReader, withLength } from '../../../compat/dns/tcp-framing.ts';
 import { parseServer } from '../../../compat/dns/recursor.ts';
 import type { DnsServer } from '../../../compat/dns/dns-server.ts';
@@ -76,7 +76,7 @@ describe('arbitrary packets', () => {
     const socket = createSocket('udp4');
     const port = portOf(server);
     await fc.assert(
-      fc.asyncProperty(fc.array(hostile, { minLength: 1, maxLength: 20 }), async (packets) => {
+      fc.property(fc.array(hostile, { minLength: 1, maxLength: 20 }), async (packets) => {
         for (const packet of packets) socket.send(packet, port, '127.0.0.1');
         expect((await ask({ name: 'n1.node.consul', type: 'A', port })).packet.rcode).toBe('NOERROR');
       }),
@@ -97,21 +97,17 @@ describe('arbitrary packets', () => {
       anyBytes.map((bytes) => Buffer.from(bytes)),
     );
     await fc.assert(
-      fc.asyncProperty(
-        fc.array(stream, { minLength: 1, maxLength: 8 }),
-        fc.boolean(),
-        async (pieces, rude) => {
-          const socket = connect(port, '127.0.0.1');
-          socket.on('error', () => {});
-          socket.resume();
-          for (const piece of pieces) socket.write(piece);
-          if (rude) socket.resetAndDestroy();
-          else socket.end();
-          await once(socket, 'close');
-          const alive = await ask({ name: 'n1.node.consul', type: 'A', port, tcp: true });
-          expect(alive.packet.rcode).toBe('NOERROR');
-        },
-      ),
+      fc.property(fc.array(stream, { minLength: 1, maxLength: 8 }), fc.boolean(), async (pieces, rude) => {
+        const socket = connect(port, '127.0.0.1');
+        socket.on('error', () => {});
+        socket.resume();
+        for (const piece of pieces) socket.write(piece);
+        if (rude) socket.resetAndDestroy();
+        else socket.end();
+        await once(socket, 'close');
+        const alive = await ask({ name: 'n1.node.consul', type: 'A', port, tcp: true });
+        expect(alive.packet.rcode).toBe('NOERROR');
+      }),
       { numRuns: 100 },
     );
     expect(server.counters().defects).toBe(0);

@@ -59,7 +59,7 @@ export async function startFakeRecursor(answering: Answering = defaultAnswering)
   const tcp = createServer((socket) => {
     const reader = new MessageReader(65_535);
     socket.on('error', () => {});
-    socket.on('data', (chunk) => {
+    socket.on('data', (chunk: Buffer) => {
       reader.push(chunk);
       const packet = reader.next();
       const answer = packet === undefined ? undefined : reply(packet);

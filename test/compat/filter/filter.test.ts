@@ -246,7 +246,7 @@ describe('hostile filters', () => {
     expect(errorOf(`Node matches "${repeated.repeat(100)}"`)).toMatch(/its repetitions multiply it/);
   });
 
-  test('any text is refused or gives a filter that can be evaluated', () => {
+  test('any text is refused or gives a filter that can be evaluated', async () => {
     const words = [
       'Node',
       'Meta.a',
@@ -272,6 +272,6 @@ describe('hostile filters', () => {
       const answers = compiled.ok ? rows.map(compiled.value) : [compiled.error.text !== ''];
       return answers.every((answer) => typeof answer === 'boolean');
     });
-    expect(fc.check(property, { numRuns: 2000 })).toMatchObject({ failed: false });
+    await expect(fc.assert(property, { numRuns: 2000 })).resolves.toBeUndefined();
   });
 });

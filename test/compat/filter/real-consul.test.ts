@@ -210,11 +210,10 @@ describeRealConsul('filters compared with a real Consul', () => {
       const rows = await allRows(endpoint);
       const texts = [...new Set(textsIn(rows))].filter((text) => !/["`\\\n]/.test(text));
       // Each field is in at least two expressions of its own. The others combine fields.
-      const single = usable.flatMap((leaf) =>
-        fc.sample(matchArbitrary(leaf, texts), { seed: 7, numRuns: 2 }),
-      );
+      const ofLeaves = usable.map((leaf) => fc.sample(matchArbitrary(leaf, texts), { seed: 7, numRuns: 2 }));
+      const single = (await Promise.all(ofLeaves)).flat();
       const any = fc.constantFrom(...usable).chain((leaf) => matchArbitrary(leaf, texts));
-      const mixed = fc.sample(expressionArbitrary(any), { seed: 8, numRuns: 120 });
+      const mixed = await fc.sample(expressionArbitrary(any), { seed: 8, numRuns: 120 });
       expect(await differences(endpoint, [...single, ...mixed])).toEqual([]);
       // The comparison is worth something only if the expressions select some rows and not others.
       const selected = [...single, ...mixed].map((filter) => ourAnswer(endpoint, filter, rows).length);
@@ -261,6 +260,8 @@ describeRealConsul('filters compared with a real Consul', () => {
   }, 120_000);
 
   test('random words give the same error', async () => {
-    expect(await differences(catalogNodes, fc.sample(randomWords, { seed: 9, numRuns: 1500 }))).toEqual([]);
+    expect(await differences(catalogNodes, await fc.sample(randomWords, { seed: 9, numRuns: 1500 }))).toEqual(
+      [],
+    );
   }, 120_000);
 });

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   nextPlacement,
   regionsOfGroups,
@@ -115,7 +115,7 @@ describe('placing a zone by its rule', () => {
   });
 });
 
-test('any rules place each zone once, at the gateway that its rule means', () => {
+test('any rules place each zone once, at the gateway that its rule means', async () => {
   const regions = ['eu', 'us', 'ap'];
   const prefix = fc.string({ minLength: 1, maxLength: 3, unit: fc.constantFrom('a', 'b', '/') });
   const anyRule = fc.oneof(
@@ -126,7 +126,7 @@ test('any rules place each zone once, at the gateway that its rule means', () =>
     minLength: 1,
     maxLength: 5,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uniqueArray(anyRule, { selector: (rule) => rule.prefix }), anyMembers, (all, given) => {
       const present = given.map(([region, live], i) => gateway(`g${i}`, region, live || i === 0));
       const zones = settle([zone('', 'g0')], all, present);

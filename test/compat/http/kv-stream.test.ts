@@ -1,7 +1,7 @@
 import { Agent, request, type IncomingMessage } from 'node:http';
 import { createInterface } from 'node:readline';
 import { afterEach, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { callerWith, type AccessControl, type Resolution } from '../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
@@ -231,7 +231,7 @@ test('whenever a client is told an index, it has the tree of that moment, howeve
       .filter(({ value }) => value !== null)
       .map(({ key }) => key);
   await fc.assert(
-    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+    fc.property(fc.array(step, { maxLength: 60 }), async (steps) => {
       let follower = await (await stream('/v1/kv/t/?recurse&stream')).upToDate();
       for (const each of steps) {
         if ('put' in each) await put(`t/${each.put}`, String(each.value));

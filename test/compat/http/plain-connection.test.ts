@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { readTls } from '../../../compat/connections/listener-tls.ts';
 import { healthRoutes } from '../../../compat/routes/catalog/health.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
@@ -131,7 +131,7 @@ describeNeeding(['openssl'], 'connections of the HTTP server', () => {
       );
       const places = fc.oneof(fc.constant([]), fc.array(fc.nat(), { maxLength: 4 }));
       await fc.assert(
-        fc.asyncProperty(requests, places, async (sent, at) => {
+        fc.property(requests, places, async (sent, at) => {
           // Whether anything is done that follows the end of a connection is a matter of luck.
           const end = sent.findIndex((one) => /Connection: close|HTTP\/1\.0/.test(one));
           const pieces = cut((end < 0 ? [...sent, last] : sent.slice(0, end + 1)).join(''), at);

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import Database from 'better-sqlite3';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack } from 'tar-stream';
 import { readArchive } from '../../../compat/snapshot/archive-reader.ts';
 import { Snapshots } from '../../../compat/snapshot/snapshots.ts';
@@ -353,7 +353,7 @@ describe('an archive that cannot be restored changes nothing', () => {
     const archive = await archiveOf(from);
     const to = gateway('b');
     await fc.assert(
-      fc.asyncProperty(fc.nat(archive.length - 1), fc.boolean(), async (at, cut) => {
+      fc.property(fc.nat(archive.length - 1), fc.boolean(), async (at, cut) => {
         const broken = cut ? archive.subarray(0, at) : Buffer.from(archive);
         if (!cut) broken[at] = (broken[at] as number) ^ 0x55;
         to.put('k', 'before');

@@ -1,6 +1,6 @@
 import { wholeAnswer } from '../../../compat/wire/take-answer.ts';
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { type LiveQueries, type SharedAnswer } from '../../../compat/watch/live-queries.ts';
 import type { Read } from '../../../compat/wire/http.ts';
@@ -202,8 +202,8 @@ describe('wake-ups', () => {
     ['no', 0],
   ])(
     'with %s memory, a query is answered exactly by changes of its result, with a higher index',
-    (_title, memoBytesMax) => {
-      fc.assert(
+    async (_title, memoBytesMax) => {
+      await fc.assert(
         fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
           const { got, expected } = runWithModel(new Watched(memoBytesMax), steps, memoBytesMax > 3000);
           expect(got).toEqual(expected);

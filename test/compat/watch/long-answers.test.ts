@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { tmpdir } from 'node:os';
 import { text as readText } from 'node:stream/consumers';
 import { setImmediate as nextRound } from 'node:timers/promises';
@@ -183,7 +183,7 @@ describe('long answers', () => {
   ])(
     'with %s memory, each client gets a state of its list from after its question, and at last the newest one',
     async (_title, memoBytesMax, pagesBytesMax) => {
-      const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+      const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
         const gateway = new Gateway(memoBytesMax, pagesBytesMax);
         await run(gateway, steps);
         gateway.live.close();

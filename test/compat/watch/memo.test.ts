@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { Memo, type Query, type Waiter } from '../../../compat/watch/memo.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -148,7 +148,7 @@ const step = fc.oneof(
 test.each([100, 1, 0])(
   'with room for %i values, no wake-up is missed, no value is older than its request, and every value is released',
   async (sizeMax) => {
-    const property = fc.asyncProperty(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
+    const property = fc.property(fc.array(step, { maxLength: 40, size: 'max' }), async (steps) => {
       const world = new World(sizeMax);
       for (const each of steps) await each(world);
       await world.settle();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { formatGoDuration, parseGoDuration } from '../../../compat/wire/go-duration.ts';
 
 const ms = 1e6;
@@ -105,8 +105,8 @@ describe("Go's durations", () => {
     expect(formatGoDuration(ns)).toBe(text);
   });
 
-  test('a formatted duration is parsed to the same value', () => {
-    fc.assert(
+  test('a formatted duration is parsed to the same value', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: -100 * 24 * hour, max: 100 * 24 * hour }), (ns) => {
         expect(parseGoDuration(formatGoDuration(ns))).toEqual({ ok: true, value: ns });
       }),

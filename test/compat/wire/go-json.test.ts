@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { GoFields, parseJson, renderJson, renderJsonString } from '../../../compat/wire/go-json.ts';
 
 function parsed(text: string): unknown {
@@ -82,7 +82,7 @@ describe('parsing JSON as Go does', () => {
     }
   });
 
-  test('any text is either parsed or refused, and never throws', () => {
+  test('any text is either parsed or refused, and never throws', async () => {
     const texts = fc.oneof(
       fc.string({ unit: 'binary' }),
       fc.json().map((text) => text.replace('1', '12345678901234567890')),
@@ -92,7 +92,7 @@ describe('parsing JSON as Go does', () => {
         })
         .map((parts) => parts.join('')),
     );
-    fc.assert(fc.property(texts, (text) => expect([true, false]).toContain(parseJson(text).ok)));
+    await fc.assert(fc.property(texts, (text) => expect([true, false]).toContain(parseJson(text).ok)));
   });
 });
 
@@ -110,9 +110,9 @@ describe('rendering JSON as Go does', () => {
     expect(parsed(renderJson(hostile))).toEqual({ ...hostile, Flags: 3 });
   });
 
-  test('the text is that of JSON.stringify, with or without bigints and indentation', () => {
+  test('the text is that of JSON.stringify, with or without bigints and indentation', async () => {
     const json = fc.jsonValue({ maxDepth: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(json, fc.constantFrom(0, 4), (value, indent) => {
         const plain = renderJson({ value, n: 5 }, indent);
         expect(renderJson({ value, n: 5n }, indent)).toBe(plain);
@@ -125,7 +125,7 @@ describe('rendering JSON as Go does', () => {
     expect(renderJson({ a: [1n, { b: null }] }, 4)).toBe(JSON.stringify({ a: [1, { b: null }] }, null, 4));
   });
 
-  test('a rendered value is parsed to the same value, including exact integers', () => {
+  test('a rendered value is parsed to the same value, including exact integers', async () => {
     const value = fc.letrec((tie) => ({
       node: fc.oneof(
         { maxDepth: 3 },
@@ -137,7 +137,7 @@ describe('rendering JSON as Go does', () => {
         fc.dictionary(fc.string({ unit: 'grapheme' }), tie('node'), { maxKeys: 4, noNullPrototype: true }),
       ),
     })).node;
-    fc.assert(fc.property(value, (one) => expect(parsed(renderJson(one))).toEqual(one)));
+    await fc.assert(fc.property(value, (one) => expect(parsed(renderJson(one))).toEqual(one)));
   });
 });
 

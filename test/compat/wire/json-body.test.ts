@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decodeGoBase64 } from '../../../compat/wire/go-base64.ts';
 import { decodeJsonBody } from '../../../compat/wire/json-body.ts';
 
@@ -51,8 +51,8 @@ describe('JSON bodies', () => {
     expect(error(body)).toBe(expected);
   });
 
-  test('every JSON text is read like JSON.parse does, and so is every part of one', () => {
-    fc.assert(
+  test('every JSON text is read like JSON.parse does, and so is every part of one', async () => {
+    await fc.assert(
       fc.property(fc.json(), fc.nat(), (json, at) => {
         expect(decodeJsonBody(text.encode(json)).ok).toBe(true);
         const cut = json.slice(0, at % (json.length + 1));
@@ -78,8 +78,8 @@ describe('base64', () => {
     expect(decodeGoBase64(body)).toEqual({ ok: false, error: `illegal base64 data at input byte ${at}` });
   });
 
-  test('encoded bytes are decoded, with line breaks anywhere', () => {
-    fc.assert(
+  test('encoded bytes are decoded, with line breaks anywhere', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(), (bytes, at) => {
         const encoded = Buffer.from(bytes).toString('base64');
         const cut = at % (encoded.length + 1);

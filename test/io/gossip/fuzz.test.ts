@@ -1,7 +1,7 @@
 import { createSocket, type Socket as PacketSocket } from 'node:dgram';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Opener, Sealer, type SealContext } from '../../../src/io/gossip/seal.ts';
 import type { Keyring } from '../../../src/io/gossip/keyring.ts';
 import { mutate, mutations } from '../../wire/mutations.ts';
@@ -40,12 +40,12 @@ test("pools that share a key cannot read each other's messages", () => {
 });
 
 describe.each(['sealed', 'plain'] as const)('opening, %s', (mode) => {
-  test('opens what was sealed, once', () => {
+  test('opens what was sealed, once', async () => {
     const [sealer, opener] = [
       new Sealer(contextOf(rings[mode]()), () => '0123456789abcdef'),
       new Opener(contextOf(rings[mode]()), { sessionsMax: 9 }),
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(messages, (all) => {
         const raw = Buffer.concat(sealer.seal(all));
         expect(opener.open(raw)).toMatchObject({
@@ -58,10 +58,10 @@ describe.each(['sealed', 'plain'] as const)('opening, %s', (mode) => {
     );
   });
 
-  test('names what is wrong with any other bytes, and still opens valid envelopes', () => {
+  test('names what is wrong with any other bytes, and still opens valid envelopes', async () => {
     const sealer = new Sealer(contextOf(rings[mode]()), () => '');
     const opener = new Opener(contextOf(rings[mode]()), { sessionsMax: 9 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         messages,
         messages,
@@ -131,7 +131,7 @@ describe.each(['sealed', 'plain'] as const)('an open port, %s', (mode) => {
     const b = await station({ keyring: rings[mode]() });
     const attacker = createSocket('udp4');
     const honest = new Sealer(contextOf(rings[mode]()), () => '');
-    const inputs = fc.sample(
+    const inputs = await fc.sample(
       fc.oneof(
         fc.uint8Array({ maxLength: 200 }),
         fc.uint8Array({ minLength: 9300, maxLength: 9400 }),
@@ -165,7 +165,7 @@ describe.each(['sealed', 'plain'] as const)('an open port, %s', (mode) => {
       length.writeUInt32BE(frame.length);
       return Buffer.concat([length, frame]);
     };
-    const inputs = fc.sample(
+    const inputs = await fc.sample(
       fc.oneof(
         fc.uint8Array({ minLength: 8, maxLength: 200 }),
         fc.uint8Array({ maxLength: 200 }).map(framed),

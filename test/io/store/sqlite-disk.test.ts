@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import fs, {
   existsSync,
   fstatSync,
@@ -90,9 +90,9 @@ describe('until a commit is on disk', () => {
     };
   }
 
-  test('every read shows the state before it, also one that begins then and ends later', () => {
+  test('every read shows the state before it, also one that begins then and ends later', async () => {
     let run = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(transaction, { maxLength: 6 }), (transactions) => {
         store.close();
         open(`db-${(run += 1)}`);

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { startGateway, type GatewayProcess } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 
@@ -117,7 +117,7 @@ describeRealConsul('rights at an agent', () => {
     // Today's Consul refuses a policy that sets an attribute twice.
     const plainRules = fc.uniqueArray(plainRule, { selector: (text) => text.split(' ')[0], maxLength: 2 });
     const rules = fc.tuple(fc.array(rule, { maxLength: 7 }), plainRules).map((both) => both.flat());
-    const property = fc.asyncProperty(rules, async (all) => {
+    const property = fc.property(rules, async (all) => {
       const policy = { Name: `p${(made += 1)}`, Rules: all.join('\n') };
       const { ID } = JSON.parse((await ask(consul.url, 'PUT', '/v1/acl/policy', policy)).text) as {
         ID: string;

@@ -1,6 +1,6 @@
 import { Resolver } from 'node:dns/promises';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { authorityOf, phases, readerOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { contents, gist, policyTexts, reads, writes } from '../../compat/acl/rights-requests.ts';
@@ -162,7 +162,7 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
       ...writes,
       ...renewals,
     ];
-    const property = fc.asyncProperty(policyTexts, policyTexts, async (text, ofAnybody) => {
+    const property = fc.property(policyTexts, policyTexts, async (text, ofAnybody) => {
       await setDefaultRights(ofAnybody);
       await new Promise((resolve) => setTimeout(resolve, ttlMs + 20));
       const ID = await policyWith(text);

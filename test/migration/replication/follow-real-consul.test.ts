@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { LargeData } from '../../../bench/large/data.ts';
 import { CatalogCopier } from '../../../migration/replication/catalog/catalog-copier.ts';
 import { must } from '../../../src/kernel/assert.ts';
@@ -148,7 +148,7 @@ describeRealConsul(
     describe.each(['http', 'https'] as const)('over %s', (scheme) => {
       test('the copy becomes equal after any changes, without a new timeline', async () => {
         await follow(scheme);
-        for (const changes of fc.sample(fc.array(change, { minLength: 25, maxLength: 40 }), {
+        for (const changes of await fc.sample(fc.array(change, { minLength: 25, maxLength: 40 }), {
           seed: 1,
           numRuns: 4,
         })) {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   moveAuthority,
   type MoveActions,
@@ -31,7 +31,7 @@ describe('a move of authority', () => {
   test('loses no acknowledged write and revives no deleted key, wherever its coordinator crashes, however slow it is, and whoever restarts', async () => {
     let moved = 0;
     await fc.assert(
-      fc.asyncProperty(runs, async (run) => {
+      fc.property(runs, async (run) => {
         const fleet = fleetOf(run);
         const outcome = await move(fleet);
         fleet.settle();
@@ -49,7 +49,7 @@ describe('a move of authority', () => {
 
   test('ends its write pause by itself, and writes go on', async () => {
     await fc.assert(
-      fc.asyncProperty(runs, async (run) => {
+      fc.property(runs, async (run) => {
         const fleet = fleetOf(run);
         await move(fleet);
         fleet.settle();

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type {
   LockCall,
   LockOperation,
@@ -121,7 +121,7 @@ describe('a register', () => {
     );
   });
 
-  test('every history of a real register is linearizable, and a wrong read in it is found', () => {
+  test('every history of a real register is linearizable, and a wrong read in it is found', async () => {
     // Operations take effect one after the other at 1, 2, 3, …, and seem to take longer to who asked.
     const step = fc.record({
       call: fc.constantFrom('read', 'write', 'delete', 'cas'),
@@ -130,7 +130,7 @@ describe('a register', () => {
       unanswered: fc.boolean(),
       guess: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         let value: string | null = null;
         const history = steps.map(({ call, early, late, unanswered, guess }, i): RegisterOperation => {

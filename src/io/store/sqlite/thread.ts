@@ -31,7 +31,7 @@ export class SqliteThread implements Sql {
     const resourceLimits = { maxYoungGenerationSizeMb: 4 };
     try {
       const worker = new Worker(program, { workerData, transferList: [port], execArgv: [], resourceLimits });
-      worker.on('error', (error) => this.#ended(error)).unref();
+      worker.on('error', (error: Error) => this.#ended(error)).unref();
     } catch (error) {
       this.#ended(error as Error);
     }

@@ -10,6 +10,7 @@
   <artifactId>shop</artifactId>
   <version>1</version>
   <properties>
+    <java.version>25</java.version>
     <mdep.outputFile>target/classpath</mdep.outputFile>
   </properties>
   <build>

@@ -1,22 +1,21 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { applyDifference, difference } from '../../../../compat/http/multiplex/difference.ts';
 import { atOnce } from '../../../../src/kernel/steps.ts';
 
 const between = (base: Buffer, target: Buffer): Buffer => atOnce(difference(base, target));
 
-test('the difference of any two texts makes the second from the first', () => {
+test('the difference of any two texts makes the second from the first', async () => {
   const pieces = fc.array(fc.uint8Array({ maxLength: 200 }), { minLength: 1, maxLength: 12 });
   const order = fc.array(fc.nat(), { maxLength: 300, size: 'max' });
-  const property = fc.property(pieces, order, order, (all, ...orders) => {
-    const [base, target] = orders.map((each) => Buffer.concat(each.map((n) => all[n % all.length]!))) as [
-      Buffer,
-      Buffer,
-    ];
+  const property = fc.property(pieces, order, order, (all, first, second) => {
+    const [base, target] = [first, second].map((each) =>
+      Buffer.concat(each.map((n) => all[n % all.length]!)),
+    ) as [Buffer, Buffer];
     expect(applyDifference(base, between(base, target), Infinity).equals(target)).toBe(true);
   });
-  fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { seed: 1, numRuns: 200 });
 });
 
 const instance = (n: number, Status = 'passing'): object => ({

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { digestKv, mirrorDigest } from '../../../../migration/consul/rules/digest.ts';
 import { compareUtf8 } from '../../../../src/kernel/utf8-order.ts';
 import { callerWith } from '../../../../compat/acl/access-control.ts';
@@ -136,7 +136,7 @@ describe('the mirror API', () => {
   test('pages are in byte order and contain every entry once, including deleted ones', async () => {
     const name = fc.stringMatching(/^[a-c.A-]{1,4}$/);
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.uniqueArray(name, { selector: (text) => text.toLowerCase(), minLength: 1, maxLength: 12 }),
         fc.integer({ min: 1, max: 5 }),
         async (names, limit) => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { kvRoutes } from '../../../../compat/routes/kv/kv.ts';
 import type { Read } from '../../../../compat/wire/http.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
@@ -30,7 +30,7 @@ function indexOf(fixture: StateFixture, url: string): number | undefined {
 }
 
 describe('the key of a shared read', () => {
-  test('two reads share a key exactly if their answers are always the same', () => {
+  test('two reads share a key exactly if their answers are always the same', async () => {
     const part = fc.constantFrom('a', ':', 'r', 'p', 'rp', '1', '/', '::', 'r:a', 'p:a', '0:');
     const query = fc.record({
       key: fc.array(part, { minLength: 1, maxLength: 3 }).map((parts) => parts.join('')),
@@ -38,7 +38,7 @@ describe('the key of a shared read', () => {
       separator: fc.array(part, { maxLength: 2 }).map((parts) => parts.join('')),
       pretty: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(query, query, (a, b) => {
         const [one, two] = [a, b].map(({ key, how, separator, pretty }) => ({
           // Everything that determines the answer, encoded independently of the route.
@@ -102,12 +102,12 @@ describe('the index of a KV answer', () => {
     },
   );
 
-  test('the index of a query never falls, whatever is written', () => {
+  test('the index of a query never falls, whatever is written', async () => {
     const keys = ['a', 'a/b', 'b'];
     const urls = ['a', 'a/b', 'b', '?recurse', 'a?recurse', 'a/?keys', 'none?keys'].map(
       (query) => `/v1/kv/${query}`,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.constantFrom(...keys), fc.constantFrom('1', '2', undefined)), { maxLength: 15 }),
         (changes) => {

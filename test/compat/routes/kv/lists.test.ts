@@ -1,5 +1,5 @@
 import { expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { unrestricted, callerWith, type Caller } from '../../../../compat/acl/access-control.ts';
 import { authorizerOf } from '../../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../../compat/acl/rules.ts';
@@ -30,7 +30,7 @@ function callerFor(text: string): Caller {
   return callerWith(authorizerOf([rules.value], 'deny'), 'a1');
 }
 
-test('the parts of a list are together the list at the index of the first, whatever is written between them', () => {
+test('the parts of a list are together the list at the index of the first, whatever is written between them', async () => {
   const key = fc.constantFrom(
     'a',
     'app',
@@ -50,7 +50,7 @@ test('the parts of a list are together the list at the index of the first, whate
     unrestricted,
     callerFor('key_prefix "app/" { policy = "read" } key "app/b/1" { policy = "deny" }'),
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(write, { maxLength: 12 }),
       fc.array(write, { maxLength: 12 }),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { routeTable } from '../../../../compat/routes/table.ts';
 import { namesHere } from '../../../../migration/ports/names-here.ts';
 import { decodedSlices, decodeInSlices } from '../../../../migration/consul/read/decode-in-slices.ts';
@@ -49,7 +49,7 @@ describe('a long list', () => {
 
 test('merged names are sorted and unique, also where a list is not', async () => {
   const list = fc.array(fc.string({ unit: fc.constantFrom('a', '/', '\uFFFD', '🍇'), maxLength: 3 }));
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(fc.oneof(list, list.map(sortedUnique)), { maxLength: 3 }),
     async (lists) => {
       expect(await mergeNames(lists)).toEqual(sortedUnique(lists.flat()));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { isPathSafe, keyOddities } from '../../../../migration/consul/rules/key-rules.ts';
 import { UrlNames } from '../../../../migration/consul/read/url-names.ts';
 
@@ -17,8 +17,8 @@ describe('keys', () => {
     expect(keyOddities(key)).toEqual(oddities);
   });
 
-  test('a path-safe key survives the cleaning of a URL path', () => {
-    fc.assert(
+  test('a path-safe key survives the cleaning of a URL path', async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: fc.constantFrom('a', '.', '/', '%', ' '), minLength: 1, maxLength: 8 }),
         (key) => {

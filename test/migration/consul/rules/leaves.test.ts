@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { sortedUnique } from '../../../../src/kernel/utf8-order.ts';
 import { isDone, normalisePrefixes, splitLeaves } from '../../../../migration/consul/rules/leaves.ts';
 
@@ -9,8 +9,8 @@ const name = fc.string({
 });
 
 describe('leaves', () => {
-  test('cover every name exactly once, in order, within the limit', () => {
-    fc.assert(
+  test('cover every name exactly once, in order, within the limit', async () => {
+    await fc.assert(
       fc.property(fc.array(name, { maxLength: 60 }), fc.integer({ min: 1, max: 8 }), (given, most) => {
         const names = sortedUnique(given);
         const leaves = [...splitLeaves('', names, () => most)];

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { kvRecord } from '../../../../migration/consul/rules/kv-record.ts';
 import type { FakeReplicationReader } from '../../fake-consul/replication-reader.ts';
 import { Disk, until, type ReplicationFixture } from '../fixture.ts';
@@ -146,7 +146,7 @@ describe('the comparison under a write pause', () => {
       .map((parts) => `app/${parts.join('')}`);
     const verb = fc.constantFrom('set', 'set', 'set', 'set', 'delete', 'delete-tree', 'save', 'restore');
     const rounds = fc.array(fc.array(fc.tuple(verb, name)), { minLength: 4, maxLength: 6 });
-    const property = fc.asyncProperty(rounds, async (steps) => {
+    const property = fc.property(rounds, async (steps) => {
       await all.stop();
       begin();
       const fixture = await prepared();
@@ -162,7 +162,9 @@ describe('the comparison under a write pause', () => {
         await compareStored(fixture);
       }
     });
-    await expect(fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true })).resolves.toBeUndefined();
+    await expect(
+      await fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true }),
+    ).resolves.toBeUndefined();
   });
 });
 

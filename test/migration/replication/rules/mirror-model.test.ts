@@ -1,5 +1,5 @@
 import { describe, expect, jest, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MirrorModel, type Disaster, type RuleSet } from './mirror-model.ts';
 
 // Tens of thousands of histories on a busy machine.
@@ -21,16 +21,16 @@ function diverges(rules: RuleSet, disaster: Disaster, steps: readonly number[], 
 }
 
 /** How many of `count` seeded histories end apart. */
-function divergedOf(rules: RuleSet, disaster: Disaster, count: number, moves = false): number {
-  const histories = fc.sample(moves ? movingHistory : history, { numRuns: count, seed: 20_240_501 });
+async function divergedOf(rules: RuleSet, disaster: Disaster, count: number, moves = false): Promise<number> {
+  const histories = await fc.sample(moves ? movingHistory : history, { numRuns: count, seed: 20_240_501 });
   return histories.filter((steps) => diverges(rules, disaster, steps, moves).length > 0).length;
 }
 
 describe('the rules of copying, against a model of Consul', () => {
   test.each<Disaster>(['none', 'live-restore', 'rebuild'])(
     'with all rules both sides end equal (disaster: %s)',
-    (disaster) => {
-      fc.assert(
+    async (disaster) => {
+      await fc.assert(
         fc.property(history, (steps) => {
           const model = ran('full', disaster, steps);
           expect(model.divergence()).toEqual([]);
@@ -43,8 +43,8 @@ describe('the rules of copying, against a model of Consul', () => {
 
   test.each<Disaster>(['none', 'live-restore', 'rebuild'])(
     'and so they do when the authority moves here and back, whatever arrives late (disaster: %s)',
-    (disaster) => {
-      fc.assert(
+    async (disaster) => {
+      await fc.assert(
         fc.property(movingHistory, (steps) => {
           expect(diverges('full', disaster, steps, true)).toEqual([]);
         }),
@@ -57,9 +57,9 @@ describe('the rules of copying, against a model of Consul', () => {
     ['mirrors-after-cutover', 0.01],
     ['no-new-term', 0.01],
     ['no-fence', 0.01],
-  ])('the rule set %s makes both sides differ where the authority moves', (rules, atLeast) => {
+  ])('the rule set %s makes both sides differ where the authority moves', async (rules, atLeast) => {
     const count = 2500;
-    expect(divergedOf(rules, 'none', count, true) / count).toBeGreaterThan(atLeast);
+    expect((await divergedOf(rules, 'none', count, true)) / count).toBeGreaterThan(atLeast);
   });
 
   // Rule sets that are known to be wrong, each with a disaster that shows it. The number: how often it must show, at least.
@@ -74,16 +74,16 @@ describe('the rules of copying, against a model of Consul', () => {
     ['no-equal-index-clause', 'rebuild', 0.001],
   ])(
     'the rule set %s makes both sides differ (disaster: %s), so that the model finds the fault',
-    (rules, disaster, atLeast) => {
+    async (rules, disaster, atLeast) => {
       const count = 2500;
-      expect(divergedOf(rules, disaster, count) / count).toBeGreaterThan(atLeast);
+      expect((await divergedOf(rules, disaster, count)) / count).toBeGreaterThan(atLeast);
     },
   );
 
-  test('deleting every missing key ends right, but deletes keys wrongly on the way', () => {
-    const models = fc
-      .sample(history, { numRuns: 1000, seed: 20_240_501 })
-      .map((steps) => ran('delete-on-any-absence', 'none', steps));
+  test('deleting every missing key ends right, but deletes keys wrongly on the way', async () => {
+    const models = (await fc.sample(history, { numRuns: 1000, seed: 20_240_501 })).map((steps) =>
+      ran('delete-on-any-absence', 'none', steps),
+    );
     expect(models.filter((model) => model.divergence().length > 0)).toEqual([]);
     expect(models.filter((model) => model.wrongfulDeletes > 0).length).toBeGreaterThan(50);
   });

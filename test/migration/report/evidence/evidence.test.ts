@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { distinctCount } from '../../../../migration/report/evidence/distinct.ts';
 import type { Evidence } from '../../../../migration/report/evidence/evidence.ts';
 import { quantile } from '../../../../migration/report/evidence/histogram.ts';
@@ -46,8 +46,8 @@ function rounded(value: unknown): unknown {
 }
 
 describe('gathering evidence', () => {
-  test('of several gateways adds up to what one gateway would have counted that saw everything', () => {
-    fc.assert(
+  test('of several gateways adds up to what one gateway would have counted that saw everything', async () => {
+    await fc.assert(
       fc.property(steps, (list) => {
         const apart = ['a', 'b', 'c'].map((name) => evidenceOf(name));
         const alone = evidenceOf('all');

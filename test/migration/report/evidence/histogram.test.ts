@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   addHistogram,
   addValue,
@@ -17,8 +17,8 @@ function of(list: readonly number[]): ReturnType<typeof emptyHistogram> {
 }
 
 describe('a histogram', () => {
-  test('is never more than 2 % off, at any quantile', () => {
-    fc.assert(
+  test('is never more than 2 % off, at any quantile', async () => {
+    await fc.assert(
       fc.property(values, fc.double({ min: 0, max: 1, noNaN: true }), (list, q) => {
         const sorted = list.toSorted((a, b) => a - b);
         const exact = sorted[Math.max(1, Math.ceil(q * sorted.length)) - 1] ?? 0;
@@ -28,8 +28,8 @@ describe('a histogram', () => {
     );
   });
 
-  test('can be added to others in any order, and is then the histogram of all values', () => {
-    fc.assert(
+  test('can be added to others in any order, and is then the histogram of all values', async () => {
+    await fc.assert(
       fc.property(values, values, (a, b) => {
         const [ab, ba] = [of(a), of(b)];
         addHistogram(ab, of(b));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   checkLinearizable,
   gammaOf,
@@ -40,11 +40,11 @@ describe('a history of one key', () => {
     expect(checkLinearizable([...many, read(3, 2_000, 2_001)], { steps: 50 })).toBe('unknown');
   });
 
-  test('made by an atomic register is linearizable and has no Γ; one stale read is found by both', () => {
+  test('made by an atomic register is linearizable and has no Γ; one stale read is found by both', async () => {
     const plan = fc.array(fc.record({ write: fc.boolean(), before: fc.nat(9), after: fc.nat(9) }), {
       maxLength: 20,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(plan, (list) => {
         let version = 0;
         const history = list.map((each, at) => {

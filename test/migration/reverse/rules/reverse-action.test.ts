@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   judge,
   type Content,
@@ -87,8 +87,8 @@ describe('a key that is to be replicated back', () => {
     uncopied: fc.boolean(),
   });
 
-  test('never replaces a write of somebody else, and is not written where nothing changes', () => {
-    fc.assert(
+  test('never replaces a write of somebody else, and is not written where nothing changes', async () => {
+    await fc.assert(
       fc.property(content, there, facts, (here, found, about) => {
         const theirs = found === null ? null : at(found.value, found.index);
         const verdict = judge(here, theirs, about);
