@@ -131,12 +131,12 @@ export class Attachments {
   #peers: Peers;
   #listenerPeers: Peers;
 
-  constructor(options: AttachmentsOptions, fitness: Fitness) {
+  constructor(options: AttachmentsOptions, fitness: Fitness, silenceMs: () => number) {
     this.#options = options;
     this.#fitness = fitness;
     this.#peers = options.peers();
     this.#listenerPeers = options.peers(true);
-    this.#silent = new SilentHosts(options.massFailureShare);
+    this.#silent = new SilentHosts(options.massFailureShare, silenceMs);
   }
 
   get size(): number {

@@ -12,7 +12,7 @@ import type { MemberInfo } from '../agent/agent-port.ts';
 import { lightMember } from '../agent/light-member.ts';
 import { Attachments, type AttachmentsOptions } from './attachments.ts';
 import type { LightAgentsPort, NameSearch } from './light-agents-port.ts';
-import { tickMs } from './silent-hosts.ts';
+import { allowedSilenceMs, tickMs } from './silent-hosts.ts';
 import { StrandedHosts, type StrandedHostsOptions } from './stranded-hosts.ts';
 import { checkValue } from '../../src/state/catalog/catalog.ts';
 import { isGatewayVersion } from '../../src/state/catalog/own-node-version.ts';
@@ -20,10 +20,13 @@ import { Fitness, type FitnessOptions } from './fitness.ts';
 import type { Readiness } from './protocol.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 import { recentIndexSteps } from '../../src/state/migration/rollbacks.ts';
+import type { SuspicionTiming } from '../../src/swim/suspicion.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 
 export interface LightAgentsOptions
-  extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region'> {
+  extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region' | 'silenceMs'> {
+  /** `gossip_lan`. */
+  readonly lan: SuspicionTiming;
   readonly view: ReadView;
   readonly onCommit: (listener: (touched: ReadonlySet<string>) => void) => () => void;
   readonly scheduler: Pick<Scheduler, 'run'>;
@@ -57,9 +60,11 @@ export class LightAgents implements LightAgentsPort {
     this.#options = options;
     this.searchNames = options.searchNames;
     this.#fitness = new Fitness(options);
-    this.attachments = new Attachments(options, this.#fitness);
+    const silenceMs = (): number => allowedSilenceMs(options.lan, this.memberCount);
+    this.attachments = new Attachments(options, this.#fitness, silenceMs);
     this.#stranded = new StrandedHosts({
       ...options,
+      silenceMs,
       region: options.peers().region,
       monoMs: () => options.ports.monoMs(),
     });

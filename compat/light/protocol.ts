@@ -27,7 +27,7 @@ export const ownReadHeader = 'x-grapevine-own-read';
 export const heartbeatMs = 2000;
 /** After this time without a response an agent attaches elsewhere. See also `Patience`. */
 export const answerMsMax = 3000;
-/** After this time without a heartbeat a node is critical. */
+/** After this time without a heartbeat a node is critical, unless `gossip_lan` asks for more: see `allowedSilenceMs`. */
 export const silenceMsMax = 10_000;
 /**
  * Clients give up a lock at an error of its monitor or renewal. So these requests wait for a gateway, until this many milliseconds

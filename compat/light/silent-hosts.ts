@@ -1,3 +1,5 @@
+import { lanProfile } from '../../src/swim/profile.ts';
+import { suspicionMsMin, type SuspicionTiming } from '../../src/swim/suspicion.ts';
 import { heartbeatMs, silenceMsMax } from './protocol.ts';
 
 /** How often `SilentHosts.tick` is to be called. */
@@ -14,6 +16,16 @@ const suspectMs = 2.5 * heartbeatMs;
 /** Attachments that are less than this apart are a crowd. */
 const crowdMs = 1000;
 
+/**
+ * After this time without a heartbeat a node is critical. Where `gossip_lan` is more patient than by default, a host may be away for as
+ * long as Consul allows at the least: one failed probe and the shortest suspicion. Its last heartbeat precedes that time.
+ */
+export function allowedSilenceMs(lan: SuspicionTiming, members: number): number {
+  const suspicionMs = suspicionMsMin(lan, members);
+  if (suspicionMs <= suspicionMsMin(lanProfile, members)) return silenceMsMax;
+  return Math.max(silenceMsMax, heartbeatMs + lan.probeIntervalMs + suspicionMs);
+}
+
 interface Host {
   heardMs: number;
   /** False for a host that an earlier process of this gateway left behind. It is not part of a mass failure. */
@@ -27,6 +39,7 @@ interface Host {
 export class SilentHosts {
   readonly #hosts = new Map<string, Host>();
   readonly #share: number;
+  readonly #silenceMs: () => number;
   #runningMs = 0;
   #lastTickMs: number | undefined;
   /** Hosts are heard one by one when the load ends. So the last of them get the usual time after a mass failure. */
@@ -40,8 +53,9 @@ export class SilentHosts {
   #arrivedMs = 0;
   #attachedMs = -Infinity;
 
-  /** `share`: more than this part of the hosts, from 0 to 1, are a mass failure. */
-  constructor(share: number) {
+  /** `share`: more than this part of the hosts, from 0 to 1, are a mass failure. `silenceMs`: see `allowedSilenceMs`. */
+  constructor(share: number, silenceMs: () => number) {
+    this.#silenceMs = silenceMs;
     this.#share = share;
   }
 
@@ -88,14 +102,15 @@ export class SilentHosts {
     }
     this.#silent = hasFullCore && silent >= massFailureHostsMin && silent > this.#share * heard ? silent : 0;
     if (this.#silent > 0) this.#massFailureSeenMs = this.#runningMs;
-    const isAfterMassFailure = this.#runningMs - this.#massFailureSeenMs < silenceMsMax;
-    const areArriving = this.#runningMs - this.#arrivedMs < silenceMsMax;
+    const silenceMs = this.#silenceMs();
+    const isAfterMassFailure = this.#runningMs - this.#massFailureSeenMs < silenceMs;
+    const areArriving = this.#runningMs - this.#arrivedMs < silenceMs;
     const failed: string[] = [];
     for (const [node, { heardMs, wasHeard }] of this.#hosts) {
       // A heartbeat is dated to the tick before it, so that one more must pass.
       const limitMs = (wasHeard ? isAfterMassFailure : areArriving)
-        ? massFailureMsMax - tickMs
-        : silenceMsMax + tickMs;
+        ? Math.max(massFailureMsMax - tickMs, silenceMs + tickMs)
+        : silenceMs + tickMs;
       if (this.#runningMs - heardMs >= limitMs) failed.push(node);
     }
     return failed;

@@ -7,7 +7,6 @@ import type { Propose } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
 import type { Row, RowView } from '../../src/state/store.ts';
 import { deadHealth } from '../agent/own-catalog-entries.ts';
-import { silenceMsMax } from './protocol.ts';
 import type { CheckValue } from '../../src/state/values.ts';
 
 export interface KnownGateway {
@@ -30,6 +29,8 @@ export interface StrandedHostsOptions {
   readonly region: string;
   /** `reconnect_timeout`. */
   readonly criticalMsMax: number;
+  /** See `allowedSilenceMs`. */
+  readonly silenceMs: () => number;
   readonly monoMs: () => number;
   readonly fleetMs: () => number;
   readonly log: Logger;
@@ -39,7 +40,7 @@ export interface StrandedHostsOptions {
 const sweepMs = 30_000;
 
 /**
- * Looks after the nodes of light agents for which no gateway speaks. Ten seconds after a gateway has failed, the nodes that it
+ * Looks after the nodes of light agents for which no gateway speaks. When a gateway has been down for `silenceMs`, the nodes that it
  * still has are shown as critical, by a local serfHealth: living hosts have moved by then. The owner of the zone of external
  * nodes also removes nodes that stay critical, and rows that a late write has left without their node.
  */
@@ -117,7 +118,7 @@ export class StrandedHosts {
       } else {
         const sinceMs = isCutOff ? nowMs : (this.#downSinceMs.get(gateway) ?? nowMs);
         this.#downSinceMs.set(gateway, sinceMs);
-        if (nowMs - sinceMs < silenceMsMax || this.#failed.has(gateway)) continue;
+        if (nowMs - sinceMs < this.#options.silenceMs() || this.#failed.has(gateway)) continue;
         const generations = new Map(
           [...keys].map((key) => [key, highestGeneration(rowsOfNode(this.#options.view, key))]),
         );
@@ -178,7 +179,7 @@ export class StrandedHosts {
     const nowMs = this.#options.monoMs();
     const sinceMs = this.#newcomers.get(key) ?? nowMs;
     const isNew =
-      failed !== undefined && failed.generations.get(key) !== generation && nowMs - sinceMs < silenceMsMax;
+      failed !== undefined && failed.generations.get(key) !== generation && nowMs - sinceMs < this.#options.silenceMs();
     if (isNew) this.#newcomers.set(key, sinceMs);
     else this.#newcomers.delete(key);
     return failed !== undefined && !isNew;

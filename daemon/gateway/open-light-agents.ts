@@ -82,6 +82,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
     obstacle: () => probes.obstacle() ?? parts.obstacle(),
     electionMs: fleet.electionMs,
     ownsCatalog: () => fleet.ownsCatalog(),
+    lan: config.gossip.lan,
     massFailureShare: config.massFailurePercent / 100,
     criticalMsMax: config.join.reconnectMsMax,
     newId: randomUUID,

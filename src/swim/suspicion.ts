@@ -15,6 +15,13 @@ export interface Suspicion {
   readonly accusers: string[];
 }
 
+export type SuspicionTiming = Pick<SwimProfile, 'suspicionMult' | 'probeIntervalMs'>;
+
+/** How long a suspicion lasts that enough members have confirmed. */
+export function suspicionMsMin({ suspicionMult, probeIntervalMs }: SuspicionTiming, members: number): number {
+  return suspicionMult * Math.max(1, Math.log10(Math.max(1, members))) * probeIntervalMs;
+}
+
 export function raiseSuspicion(
   profile: SwimProfile,
   members: number,
@@ -23,8 +30,7 @@ export function raiseSuspicion(
   nowMs: number,
 ): Suspicion {
   const wanted = profile.suspicionMult - 2;
-  const minMs =
-    profile.suspicionMult * Math.max(1, Math.log10(Math.max(1, members))) * profile.probeIntervalMs;
+  const minMs = suspicionMsMin(profile, members);
   return {
     incarnation,
     sinceMs: nowMs,

@@ -95,6 +95,39 @@ test.each([
   expect([statuses(world, dead), world.alerts]).toEqual([only('critical'), []]);
 });
 
+test.each([
+  [{ suspicionMult: 30, probeIntervalMs: 1000 }, 1, 31_000],
+  [{ suspicionMult: 4, probeIntervalMs: 5000 }, 1, 25_000],
+  [{ suspicionMult: 10, probeIntervalMs: 1000 }, 99, 21_000],
+])(
+  'with the gossip_lan %j and %i hosts, a dead host passes for the %i ms that Consul waits at the least',
+  async (lan, hosts, waitMs) => {
+    const world = await World.start({ seed: '1', gateways: 1, regions: 1, lan });
+    for (let i = 0; i < hosts; i++) world.addHost(0).start();
+    await world.pass(3000);
+    const dead = must(world.hosts[0]);
+    dead.die();
+    await world.pass(waitMs);
+    expect(statuses(world, [dead])).toEqual(only('passing'));
+    await world.pass(4000);
+    expect(statuses(world, [dead])).toEqual(only('critical'));
+  },
+);
+
+test('a host that dies with its gateway also gets the time of a patient gossip_lan', async () => {
+  const lan = { suspicionMult: 60, probeIntervalMs: 1000 };
+  const world = await World.start({ seed: '1', gateways: 3, regions: 1, lan });
+  const host = world.addHost(0).start();
+  await world.pass(3000);
+  const gateway = must(host.gateway);
+  host.die();
+  gateway.crash('simulated');
+  await world.pass(61_000);
+  expect(statuses(world, [host])).toEqual(only('passing'));
+  await world.pass(40_000);
+  expect(statuses(world, [host])).toEqual(only('critical'));
+});
+
 test('a gateway that stalls fails none of its hosts', async () => {
   const world = await worldWith(1, 3);
   const seen = new Set<string | undefined>();

@@ -10,6 +10,8 @@ import type { Logger } from '../../../src/kernel/logger.ts';
 import { atOnce } from '../../../src/kernel/steps.ts';
 import { serfHealth } from '../../../src/state/catalog/find-check.ts';
 import { check, serviceOf } from '../../node/machine.ts';
+import { lanProfile } from '../../../src/swim/profile.ts';
+import type { SuspicionTiming } from '../../../src/swim/suspicion.ts';
 import { Fleet } from '../lib/fleet.ts';
 import type { SimGateway } from '../lib/gateway.ts';
 import { planOf } from '../lib/plan.ts';
@@ -26,6 +28,8 @@ export interface WorldOptions {
   /** How far a gateway's wall clock is wrong at most. Hosts have no clock in the protocol. */
   readonly skewMs?: number;
   readonly criticalMsMax?: number;
+  /** `gossip_lan`, as far as it concerns hosts. */
+  readonly lan?: SuspicionTiming;
   /** Gateways tell hosts of each other. Otherwise a host knows only its seeds. */
   readonly namesPeers?: boolean;
 }
@@ -152,6 +156,7 @@ export class World {
       },
       ...fleetProbes(machine.replica, loop, port),
       ownsCatalog: () => port.ownsCatalog(),
+      lan: this.#options.lan ?? lanProfile,
       massFailureShare: 0.9,
       criticalMsMax: this.#options.criticalMsMax ?? Infinity,
       newId: () => this.rng.hex(32),
