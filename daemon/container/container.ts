@@ -1,5 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { closeSync, existsSync, openSync } from 'node:fs';
 import { constants } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
 import { terminalText } from '../../compat/text/format.ts';
@@ -12,9 +12,9 @@ export class Child {
   readonly ended: Promise<number>;
   readonly #process: ChildProcess;
 
-  constructor(program: string, words: readonly string[]) {
+  constructor(program: string, words: readonly string[], input: number | 'ignore' = 'ignore') {
     // In a session of its own, it gets a terminal's Ctrl-C only from the supervisor.
-    this.#process = spawn(program, words, { stdio: ['ignore', 'inherit', 'inherit'], detached: true });
+    this.#process = spawn(program, words, { stdio: [input, 'inherit', 'inherit'], detached: true });
     this.ended = new Promise<number>((resolve) => {
       this.#process.once('exit', (code, signal) =>
         resolve(code ?? 128 + constants.signals[signal ?? 'SIGKILL']),
@@ -77,15 +77,17 @@ export class Container {
   /**
    * Consul breaks off its leave at any further signal, also at the SIGPIPE of a response to a gateway that has stopped. The other
    * servers would then refuse this one's next address for a minute.
+   *
+   * Its standard input is a directory, which exempts it from `OldImage.refuseOthers`.
    */
   startConsulBehind(...more: readonly string[]): Child {
-    return (this.consul = new Child('env', [
-      '--block-signal=PIPE',
-      this.#program,
-      'agent',
-      ...this.#flags,
-      ...more,
-    ]));
+    const words = ['--block-signal=PIPE', this.#program, 'agent', ...this.#flags, ...more];
+    const directory = openSync('/', 'r');
+    try {
+      return (this.consul = new Child('env', words, directory));
+    } finally {
+      closeSync(directory);
+    }
   }
 
   startSwap(...more: readonly string[]): Child {

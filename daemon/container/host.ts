@@ -39,12 +39,13 @@ export async function superviseHost(container: Container, config: AgentConfig): 
         .then((listens) => listens && (consul?.runs ? consul : grapevine)?.signal(signal));
     });
   const oldImage = new OldImage(config);
-  await oldImage.resume(async () => {
+  if (oldImage.hasRun) {
     // Consul's files are newer than the light agent's database, so the swap begins anew.
     replaceFile(progressFile(config), '');
     await new Placeholder(config).remove();
-  });
-  await container.unlessStopped(keepAgent(container, config, agent));
+  }
+  oldImage.watch();
+  await container.unlessStopped(keepAgent(container, config, agent, oldImage));
 
   const signal = container.stopSignal ?? 'SIGTERM';
   await Promise.all([endSwap(container, config, signal), container.consul?.end(signal)]);
@@ -54,7 +55,6 @@ export async function superviseHost(container: Container, config: AgentConfig): 
   placeholder.isHandingOver = placeholder.isKept;
   await placeholder.leave();
   await writeForConsul(config, agentTokens(config));
-  oldImage.admit();
 }
 
 /** A swap that has just ended Consul's agent ignores its first signal. */
@@ -69,7 +69,7 @@ async function endSwap({ grapevine }: Container, config: AgentConfig, signal: No
   await grapevine.ended;
 }
 
-async function keepAgent(container: Container, config: AgentConfig, agent: RunningAgent): Promise<void> {
+async function keepAgent(container: Container, config: AgentConfig, agent: RunningAgent, oldImage: OldImage): Promise<void> {
   for (let failures = 0; !container.isStopping;) {
     const mayStartConsul =
       container.consul?.runs !== true &&
@@ -78,7 +78,10 @@ async function keepAgent(container: Container, config: AgentConfig, agent: Runni
       !new Placeholder(config).isKept;
     if (mayStartConsul && (await consulOwnsData(container, config))) {
       if (container.isStopping) return;
+      oldImage.unwatch();
       const consul = container.startConsul();
+      // Until then a reload would delete the canary too.
+      void consul.ended.then(() => oldImage.watch());
       // As without a supervisor, unless a swap has ended it.
       void consul.ended.then((code) => code === killedCode || container.stop('SIGTERM', code));
     }

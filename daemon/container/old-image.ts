@@ -1,7 +1,7 @@
-import { existsSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
-import { stoppedFile } from '../../migration/swap/container.ts';
+import { hostCanary } from '../../migration/swap/container.ts';
 import { replaceFile } from '../../src/io/host/replace-file.ts';
 
 // A container's volume may meet the site's old image again, which has only Consul and knows nothing of the swap.
@@ -13,18 +13,29 @@ Before "grapevine migrate finish" you can return to Consul: run "grapevine migra
 Delete this file only if that rollback was made while this server was down, or if you accept the loss of all later writes.
 `;
 
+/**
+ * Consul accepts the refusal's name only if `stat` says "no such file". For this path it says so to a process whose standard input is a
+ * directory, as that of the Consul behind the gateway is. To any other it says "not a directory".
+ */
+const refusalTarget = '/proc/self/fd/0/the-gateways-own-the-data';
+
+/** Raft creates and deletes this file at each start, to test its permissions. A reload leaves it alone. */
+const serverCanary = { file: 'raft/snapshots/permTest', text: '' };
+
 export class OldImage {
-  /** Each run of Consul writes there. */
-  readonly #traces: string;
+  /** Each start of Consul deletes it. */
+  readonly #canary: { readonly file: string; readonly text: string };
+  /** While this file exists, the canary was written, and the supervisor has started no Consul since. */
+  readonly #watching: string;
   /** Consul takes this name for a database of version 0.5, and as a server refuses to start or to reload. */
   readonly #refusal: string;
-  readonly #admission: string;
 
   /** `config`: Consul's. */
   constructor({ dataDir = '', server }: AgentConfig) {
-    this.#traces = join(dataDir, server ? 'raft' : 'serf');
+    const { file, text } = server ? serverCanary : hostCanary;
+    this.#canary = { file: join(dataDir, file), text };
+    this.#watching = join(dataDir, 'grapevine-watching');
     this.#refusal = join(dataDir, 'mdb');
-    this.#admission = join(dataDir, stoppedFile);
   }
 
   /** Keeps any Consul server from starting on this volume. */
@@ -32,24 +43,38 @@ export class OldImage {
     if (!existsSync(this.#refusal)) replaceFile(this.#refusal, refusalText);
   }
 
-  /** For the Consul behind the gateway. */
+  /** As `refuse`, but the Consul behind the gateway can start and reload. */
+  refuseOthers(): void {
+    if (lstatSync(this.#refusal, { throwIfNoEntry: false })?.isSymbolicLink() === true) return;
+    const fresh = `${this.#refusal}.link`;
+    rmSync(fresh, { force: true });
+    symlinkSync(refusalTarget, fresh);
+    renameSync(fresh, this.#refusal);
+  }
+
   liftRefusal(): void {
     rmSync(this.#refusal, { force: true });
   }
 
-  /** Call it when all programs have ended, and Consul's files are current. */
-  admit(): void {
-    this.liftRefusal();
-    replaceFile(this.#admission, '');
+  get isWatched(): boolean {
+    return existsSync(this.#watching);
   }
 
-  /** Call it before any program starts. `onRun` is called if Consul has run since `admit`, and again after a crash within it. */
-  async resume(onRun: () => void | Promise<void>): Promise<void> {
-    const admittedMs = statSync(this.#admission, { throwIfNoEntry: false })?.mtimeMs ?? Infinity;
-    const names = existsSync(this.#traces)
-      ? readdirSync(this.#traces, { recursive: true, encoding: 'utf8' })
-      : [];
-    if (names.some((name) => statSync(join(this.#traces, name)).mtimeMs > admittedMs)) await onRun();
-    rmSync(this.#admission, { force: true });
+  /** Whether a Consul has started since `watch`. */
+  get hasRun(): boolean {
+    return this.isWatched && !existsSync(this.#canary.file);
+  }
+
+  /** Call it when the supervisor's own Consul can no longer delete the canary. */
+  watch(): void {
+    // A host starts with a full disk too.
+    if (this.isWatched && !this.hasRun) return;
+    replaceFile(this.#canary.file, this.#canary.text, `${this.#watching}.canary`);
+    replaceFile(this.#watching, '');
+  }
+
+  /** Call it before the supervisor starts a Consul. */
+  unwatch(): void {
+    rmSync(this.#watching, { force: true });
   }
 }

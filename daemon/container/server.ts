@@ -80,29 +80,37 @@ class Server {
 
   async run(): Promise<void> {
     const container = this.#container;
-    await this.#resume();
+    this.#resume();
     process.on('SIGHUP', () => void this.#forward('SIGHUP'));
     process.on('SIGUSR1', () => void this.#forward('SIGUSR1'));
     await container.unlessStopped(Promise.all([this.#keepConsul(), this.#keepGateway(), this.#takePorts()]));
-    const ownsData = (): boolean => this.#record.ownsData || !followsConsul(this.#record.read() ?? 'joined');
     // The container may be killed before both programs have ended.
-    if (ownsData()) this.#oldImage.refuse();
+    if (this.#ownsData) this.#oldImage.refuse();
     // The gateway completes its requests at Consul.
     for (const child of [container.grapevine, container.consul])
       await child?.end(container.stopSignal ?? 'SIGTERM');
-    if (ownsData()) this.#oldImage.refuse();
-    else this.#oldImage.admit();
+    if (this.#ownsData) this.#oldImage.refuse();
+    else this.#oldImage.liftRefusal();
+    if (!this.#oldImage.isWatched && this.#record.read() === 'swapped') this.#oldImage.watch();
   }
 
-  async #resume(): Promise<void> {
+  get #ownsData(): boolean {
+    return this.#record.ownsData || !followsConsul(this.#record.read() ?? 'joined');
+  }
+
+  /** The container may be killed at any time, so the volume is guarded while Consul runs behind the gateway. */
+  #guardVolume(): void {
+    if (this.#ownsData) this.#oldImage.refuseOthers();
+    else this.#oldImage.liftRefusal();
+  }
+
+  #resume(): void {
     const record = this.#record;
     mkdirSync(this.#files.gateway.dataDir ?? '', { recursive: true, mode: 0o700 });
     // No cutover is possible until a move is complete.
     if (record.read() === 'to-gateway') record.write('joined');
-    await this.#oldImage.resume(() => {
-      // The other servers may have no gateways yet.
-      if (record.read() === 'swapped') record.write('joined');
-    });
+    // The other servers may have no gateways yet.
+    if (this.#oldImage.hasRun && record.read() === 'swapped' && !this.#ownsData) record.write('joined');
     record.isReady = false;
     record.doesConsulOwnData = false;
   }
@@ -132,9 +140,10 @@ class Server {
       }
       if (this.#isMoving) continue;
       if (consul?.runs === true) {
-        // Consul looks for the refusal before it listens.
-        if (this.#record.read() === 'final' && (await isListening(this.#files.behind)))
-          this.#oldImage.refuse();
+        if (this.#isInFront) continue;
+        this.#guardVolume();
+        // Consul deletes the canary before it listens.
+        if (!this.#oldImage.isWatched && (await isListening(this.#files.behind))) this.#oldImage.watch();
       } else if (consul !== undefined && this.#isInFront) {
         // As without a supervisor, for example after `consul leave`.
         container.stop('SIGTERM', consul.code);
@@ -179,9 +188,10 @@ class Server {
   #startConsul(): Child {
     const files = this.#files;
     this.#isInFront = (this.#record.read() ?? 'joined') === 'joined';
+    this.#oldImage.unwatch();
     // Only the gateway's own Consul may start on outdated data.
     if (this.#isInFront) return this.#container.startConsul();
-    this.#oldImage.liftRefusal();
+    this.#guardVolume();
     return this.#container.startConsulBehind(
       `-hcl=${behindHcl(files, filesMaxOf(process.pid))} ${this.#record.electionHcl}`,
       // A container returns with a new address. Unless its Consul has left, the others refuse that address for half a minute.

@@ -5,7 +5,7 @@ import { z } from 'zod';
 import { shellWord } from '../../compat/text/format.ts';
 import { agentDatabaseFile } from '../../src/io/host/data-dir.ts';
 import { StartupError } from '../../src/kernel/startup-error.ts';
-import { gatewayDirectory, stoppedFile } from '../swap/container.ts';
+import { gatewayDirectory, hostCanary } from '../swap/container.ts';
 import { outputOf } from '../swap/processes.ts';
 import { gossipPortOffset } from '../swap/server/server-files.ts';
 import {
@@ -217,7 +217,7 @@ function scriptLines(services: readonly ConsulService[], dataDir: string): reado
   const record = join(dataDir, gatewayDirectory, 'swap-state');
   const exists = (name: string): string => `-e ${shellWord(join(dataDir, name))}`;
   // The database may be that of a swap before the old image ran.
-  const isSwapped = `[ ! ${exists(stoppedFile)} ] && [ ${exists(agentDatabaseFile)} ] && [ ! ${exists('swap-in-progress')} ]`;
+  const isSwapped = `[ ${exists(hostCanary.file)} ] && [ ${exists(agentDatabaseFile)} ] && [ ! ${exists('swap-in-progress')} ]`;
   return `#!/bin/sh
 # Replaces Consul's containers one at a time, and waits until each is swapped. Run it in the directory of the Compose file.
 # You can repeat it, also after you have built the image with a new release.

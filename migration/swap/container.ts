@@ -1,3 +1,5 @@
+import { hash } from 'node:crypto';
+
 // The image that `migrate init` describes has Grapevine and the site's own Consul. Its Dockerfile sets two variables, and with them
 // `agent` supervises a swap (daemon/container).
 
@@ -14,5 +16,13 @@ export function isSupervised(): boolean {
   return Boolean(process.env[consulVariable]);
 }
 
-/** In Consul's data directory, from a container's orderly stop until its next start has looked whether the old image ran. */
-export const stoppedFile = 'grapevine-stopped';
+const canaryId = 'grapevine-canary';
+
+/**
+ * In a host's data directory: the central defaults of a service that does not exist, which Consul's agent deletes when it starts. The
+ * supervisor writes the file again once it has dealt with a run of the old image. The name is that of 1.8, which later versions accept.
+ */
+export const hostCanary = {
+  file: `services/configs/${hash('md5', canaryId)}`,
+  text: JSON.stringify({ ServiceID: canaryId }),
+};

@@ -76,6 +76,39 @@ describeNeeding(['namespaces'], "a container's supervisor, as process 1 on a rea
       await host.end();
     });
 
+    test('notices a run of the old image after a kill, on a host and on a server', async () => {
+      host.start();
+      await host.until(() => isSwapped(host));
+      await host.end('SIGKILL');
+      host.startOldImage();
+      await host.until(async () => (await servicesOf(host)).includes('old'));
+      await host.api.put('/v1/agent/service/register', '{"Name":"past-kill"}');
+      await host.end('SIGKILL');
+      host.start();
+      await host.until(() => isSwapped(host));
+      expect(await servicesOf(host)).toEqual(['old', 'past-kill', 'shop']);
+      await host.api.put('/v1/agent/service/deregister/past-kill');
+      // Without such a run, the light agent's own registrations stay.
+      await host.end('SIGKILL');
+      host.start();
+      await host.until(() => isSwapped(host));
+      expect(await servicesOf(host)).toEqual(['old', 'shop']);
+
+      await server.end('SIGKILL');
+      server.startOldImage();
+      await server.untilValue('a', 'of Consul');
+      await server.end('SIGKILL');
+      server.start();
+      await server.until(() => server.state === 'joined');
+      await server.until(() => server.state === 'swapped');
+      await host.untilValue('a', 'of Consul');
+      expect(await host.end('SIGTERM')).toBe(0);
+      host.startOldImage();
+      await host.until(async () => (await servicesOf(host)).includes('shop'));
+      await host.api.put('/v1/agent/leave');
+      await host.end();
+    });
+
     test("after the cutover, keeps Consul's image from a stopped server's volume, and starts no Consul agent on a host", async () => {
       expect(await server.migrate('run', '-to=cutover', '-evidence=1s')).toMatchObject({ code: 0 });
       await server.api.putKey('a', 'of the gateways');
@@ -89,6 +122,20 @@ describeNeeding(['namespaces'], "a container's supervisor, as process 1 on a rea
         false,
         ['old', 'shop'],
       ]);
+    });
+
+    test("after the cutover, still reloads Consul, and keeps Consul's image from a killed server's volume", async () => {
+      const behind = `http://${server.address}:18500/v1/agent`;
+      await server.until(async () => (await fetch(`${behind}/self`)).ok);
+      expect((await fetch(`${behind}/reload`, { method: 'PUT' })).status).toBe(200);
+      await server.end('SIGKILL');
+      server.startOldImage();
+      await server.until(() => /data\/mdb|Starting Consul agent/.test(server.log));
+      expect(server.log).not.toContain('Starting Consul agent');
+      expect(await server.end()).toBe(1);
+      server.start();
+      await host.untilValue('a', 'of the gateways');
+      await server.until(async () => (await fetch(`${behind}/self`)).ok);
     });
 
     test("after the finish, ends Consul, and keeps Consul's image from the volume of a killed server", async () => {
