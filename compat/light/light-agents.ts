@@ -24,7 +24,10 @@ import type { SuspicionTiming } from '../../src/swim/suspicion.ts';
 import { flat } from '../../src/kernel/flat-text.ts';
 
 export interface LightAgentsOptions
-  extends AttachmentsOptions, Omit<FitnessOptions, 'ports'>, Omit<StrandedHostsOptions, 'monoMs' | 'region' | 'silenceMs'> {
+  extends
+    AttachmentsOptions,
+    Omit<FitnessOptions, 'ports'>,
+    Omit<StrandedHostsOptions, 'monoMs' | 'region' | 'silenceMs'> {
   /** `gossip_lan`. */
   readonly lan: SuspicionTiming;
   readonly view: ReadView;

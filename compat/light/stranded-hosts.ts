@@ -179,7 +179,9 @@ export class StrandedHosts {
     const nowMs = this.#options.monoMs();
     const sinceMs = this.#newcomers.get(key) ?? nowMs;
     const isNew =
-      failed !== undefined && failed.generations.get(key) !== generation && nowMs - sinceMs < this.#options.silenceMs();
+      failed !== undefined &&
+      failed.generations.get(key) !== generation &&
+      nowMs - sinceMs < this.#options.silenceMs();
     if (isNew) this.#newcomers.set(key, sinceMs);
     else this.#newcomers.delete(key);
     return failed !== undefined && !isNew;

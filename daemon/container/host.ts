@@ -69,7 +69,12 @@ async function endSwap({ grapevine }: Container, config: AgentConfig, signal: No
   await grapevine.ended;
 }
 
-async function keepAgent(container: Container, config: AgentConfig, agent: RunningAgent, oldImage: OldImage): Promise<void> {
+async function keepAgent(
+  container: Container,
+  config: AgentConfig,
+  agent: RunningAgent,
+  oldImage: OldImage,
+): Promise<void> {
   for (let failures = 0; !container.isStopping;) {
     const mayStartConsul =
       container.consul?.runs !== true &&

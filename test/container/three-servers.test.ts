@@ -51,7 +51,8 @@ describeNeeding(['namespaces'], 'three supervised containers', () => {
     test('start no Consul on an empty volume after a cutover, until a rollback', async () => {
       expect(await a.migrate('run', '-to=cutover', '-evidence=1s')).toMatchObject({ code: 0 });
       await c.end('SIGKILL');
-      for (const name of ['raft', 'serf', 'grapevine']) rmSync(join(c.volume, name), { recursive: true });
+      for (const name of ['raft', 'serf', 'grapevine', 'mdb'])
+        rmSync(join(c.volume, name), { recursive: true, force: true });
       c.start();
       await c.until(() => c.log.split('although the gateways own the data').length > 2);
       expect(c.log).not.toContain('Starting Consul agent');
