@@ -3,7 +3,7 @@ import { getKv } from '../../src/state/kv/kv.ts';
 import { isRehearsalRule, type PhaseRule } from '../../src/state/migration/phases.ts';
 import { keyOfTopic } from '../../src/state/topics.ts';
 import type { KvEntry } from '../consul/read/consul-reader.ts';
-import { isLockDelay } from '../consul/write/consul-txn.ts';
+import { isDenied, isLockDelay } from '../consul/write/consul-txn.ts';
 import { TermKeys } from '../consul/write/term-keys.ts';
 import { isFinished } from '../ports/is-over.ts';
 import type { ConsulContext } from '../ports/parts.ts';
@@ -41,6 +41,10 @@ export class FinalLocks {
   readonly #known = new Set<string>();
   /** Those that may have to change at Consul. */
   readonly #due = new Set<string>();
+  /** Those that Consul has refused. They are tried again while no other key is due. */
+  readonly #refused = new Set<string>();
+  #retryRefusedMs = 0;
+  #hasWarnedOfLimit = false;
   #stopWatching: (() => void) | undefined;
 
   constructor(context: ConsulContext) {
@@ -79,11 +83,23 @@ export class FinalLocks {
     if (this.#known.has(key)) {
       if (row === undefined) this.#deleted.add(key);
       else this.#deleted.remove(key);
-    } else if (row?.ix && this.#known.size < this.#context.settings.reverseKeysMax && this.#ruleOf(key)) {
+    } else if (row?.ix && this.#ruleOf(key) && this.#hasRoom()) {
       this.#known.add(key);
       this.#due.add(key);
     } else return;
     if (this.#task.problem === undefined) this.#task.wake();
+  }
+
+  #hasRoom(): boolean {
+    const { gateway, settings } = this.#context;
+    if (this.#known.size < settings.reverseKeysMax) return true;
+    if (!this.#hasWarnedOfLimit)
+      gateway.log.warn(
+        { keys: this.#known.size },
+        'the keeper takes no further locks at Consul, because it holds too many: stop Consul, or keep its clients from taking locks',
+      );
+    this.#hasWarnedOfLimit = true;
+    return false;
   }
 
   /** Undefined unless the key is `final`, and this gateway acts for its owner. */
@@ -97,7 +113,7 @@ export class FinalLocks {
   #failed(error: unknown): number {
     this.#keeper.forget();
     if (!isFinished(this.#context)) throw error;
-    for (const keys of [this.#known, this.#due]) keys.clear();
+    for (const keys of [this.#known, this.#due, this.#refused]) keys.clear();
     void this.stop();
     return Infinity;
   }
@@ -107,8 +123,12 @@ export class FinalLocks {
       this.#known.delete(key);
       this.#due.add(key);
     }
+    const { clock } = this.#context.gateway;
+    if (this.#due.size === 0 && clock.monoMs() >= this.#retryRefusedMs)
+      for (const key of this.#refused.values().take(keysPerRound)) this.#due.add(key);
     const keys: string[] = [];
     for (const key of this.#due) if (keys.push(key) === keysPerRound) break;
+    for (const key of keys) this.#refused.delete(key);
     let isDelayed = false;
     for (const [rule, some] of Map.groupBy(keys, (key) => this.#ruleOf(key))) {
       const wanted = some.map((key) => this.#known.has(key));
@@ -122,7 +142,18 @@ export class FinalLocks {
       isDelayed ||= delayed.length > 0;
     }
     if (this.#due.size > 0) return isDelayed ? delayRetryMs : 0;
-    return this.#deleted.nextMs - this.#context.gateway.clock.monoMs();
+    const nextMs = Math.min(this.#deleted.nextMs, this.#refused.size > 0 ? this.#retryRefusedMs : Infinity);
+    return nextMs - clock.monoMs();
+  }
+
+  /** Sets a key aside, so that it does not block the others. */
+  #refuse(key: string, why: string): void {
+    const { clock, log } = this.#context.gateway;
+    if (isFinished(this.#context)) throw new Error(why);
+    if (this.#retryRefusedMs === 0 || clock.monoMs() > this.#retryRefusedMs + retryMs)
+      log.warn({ key, why }, 'the keeper cannot take a lock at Consul');
+    this.#refused.add(key);
+    this.#retryRefusedMs = clock.monoMs() + retryMs;
   }
 
   /** Resolves to the keys that must be tried again. */
@@ -137,8 +168,8 @@ export class FinalLocks {
         return (
           this.#writeOf(keys[at] ?? '', reading.kind === 'entry' ? reading.entry : undefined, keeper) ?? []
         );
-      if (reading.unnameable === true) return [];
-      throw new Error(reading.why);
+      if (reading.unnameable !== true) this.#refuse(keys[at] ?? '', reading.why);
+      return [];
     });
     const again: string[] = [];
     const transactions = [...transactionsOf(writes)];
@@ -146,10 +177,16 @@ export class FinalLocks {
       // There is no progress key, so the term key is checked in its place.
       const outcome = await writeTogether(consul, term.check, term.check, some);
       if (outcome.kind === 'done') continue;
+      const why = 'why' in outcome ? outcome.why : `Consul refuses the transaction: ${outcome.kind}`;
+      if (isAboutKey(outcome)) {
+        if (some.length > 1) transactions.push(...some.map((write) => [write]));
+        else for (const { key } of some) this.#refuse(key, why);
+        continue;
+      }
       const later = keysToRepeat(outcome);
       if (later.length === 0) {
         this.#termKeys.forget(rule.prefix);
-        throw new Error('why' in outcome ? outcome.why : `Consul refuses the transaction: ${outcome.kind}`);
+        throw new Error(why);
       }
       again.push(...later);
       transactions.push(...transactionsOf(some.filter(({ key }) => !later.includes(key))));
@@ -164,6 +201,12 @@ export class FinalLocks {
     if (session === keeper || content.value.length > lockedBytesMax) return undefined;
     return { key, content, index, ops: opsToKeep(session, keeper) };
   }
+}
+
+/** Whether one key of the transaction may be the reason why Consul has refused it. */
+function isAboutKey(outcome: WriteOutcome): boolean {
+  if (outcome.kind === 'trouble') return isDenied(outcome.why);
+  return outcome.kind === 'too-large' || outcome.kind === 'unnameable';
 }
 
 /** The keys that have just changed at Consul, or are in a lock-delay there. Empty after any other failure. */

@@ -568,3 +568,48 @@ test('a cutover wakes the watchers of many locks in few transactions, also besid
     expect(source.holder(released)).toBeNull();
   });
 });
+
+test('a key that Consul denies in `final` keeps no other lock from the keeper, and gets the keeper once it is allowed', () =>
+  play(async (scene) => {
+    const { fleet, other, cutOver, pass } = scene;
+    const { source, links } = fleet.migration;
+    const lock = lockOf(scene);
+    const [id, denied] = [await lock.session(other), `${prefix}denied`];
+    await cutOver();
+    await new Site(scene).step('final');
+    const body = Buffer.from('{"Results":null,"Errors":[{"OpIndex":1,"What":"Permission denied"}]}');
+    const { proxy } = links;
+    links.proxy = (name, request) =>
+      request.includes(`"Verb":"lock","Key":"${denied}"`) && request.includes('_gw/')
+        ? { status: 409, headers: {}, body }
+        : proxy(name, request);
+    for (const each of [denied, key]) expect(await lock.acquire(other, id, each)).toBe('true');
+    await pass(1000);
+    expect([source.holder(denied), lock.isKept()]).toEqual([null, true]);
+    links.proxy = proxy;
+    await pass(6000);
+    expect(source.holder(denied)).toBe(source.holder(key));
+  }));
+
+test('a gateway that hears of the cutover only after the keeper has stopped waiting for it grants no held lock', () =>
+  play(async (scene) => {
+    const { fleet, owner, other, pass } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const [first, second] = [await lock.session(owner), await lock.session(other)];
+    await lock.acquire(owner, first);
+    const hasWon = lock.contender();
+    migration.onStage = (_, { stage }) => stage === 'step' && loseEntries(fleet, other, 40_000);
+    migration.step(owner, prefix, () => {});
+    const responses: string[] = [];
+    let lateSeconds = 0;
+    for (let seconds = 0; seconds < 60; seconds++) {
+      const path = `/v1/kv/${key}?acquire=${second}`;
+      migration.process(other)?.request('PUT', path, '', ({ text }) => responses.push(text.trim()));
+      await pass(1000);
+      if (lock.isKept() && migration.phaseOf(other, prefix) === 'local-reads') lateSeconds += 1;
+    }
+    expect(lateSeconds).toBeGreaterThan(10);
+    expect([responses.includes('true'), responses.at(-1), hasWon()]).toEqual([false, 'false', false]);
+    expect([entryAt(other, key)?.session, lock.isKept()]).toEqual([first, true]);
+  }));
