@@ -20,9 +20,9 @@ function clientsOf(scene: Scene) {
     must(fleet.migration.process(owner)).request('PUT', path, body, ({ text }) => done?.(text));
   return {
     put,
-    session: async (Behavior: string): Promise<string> => {
+    session: async (Behavior: string, delaySeconds = 0): Promise<string> => {
       let id = '';
-      const body = JSON.stringify({ Behavior, LockDelay: '0s' });
+      const body = JSON.stringify({ Behavior, LockDelay: `${delaySeconds}s` });
       put('/v1/session/create', body, (text) => (id = (JSON.parse(text) as { ID: string }).ID));
       await pass(300);
       return id;
@@ -206,3 +206,49 @@ test('a rollback that is aborted before its write pause returns all locks to the
     0,
     plan,
   ));
+
+test.each([
+  ['prepare', 0],
+  ['prepare', 15],
+  ['hold', 0],
+  ['hold', 15],
+])(
+  'a lock that is restored early, and whose session ends in the stage %s, gets one next holder after its lock-delay of %i s',
+  (at, seconds) =>
+    play(
+      async (scene) => {
+        const { fleet } = scene;
+        const { source } = fleet.migration;
+        const clients = clientsOf(scene);
+        const [stays, ends] = [await clients.session('release'), await clients.session('release', seconds)];
+        const contenders = [await clients.session('release'), await clients.session('release')];
+        const leader = `${prefix}a/leader`;
+        source.ask('PUT', `/v1/kv/${leader}?acquire=${ends}`, 'result');
+        await clients.cutOver(stays, keysOf('held', 600));
+        const grantedMs = new Map<string, number>();
+        let stageNow = '';
+        const contend = (id: string): void =>
+          clients.put(`/v1/kv/${leader}?acquire=${id}`, 'next', (text) => {
+            if (text.trim() === 'true') grantedMs.set(id, fleet.nowMs);
+            else if (grantedMs.size === 0) fleet.queue.after(100, () => contend(id));
+          });
+        const endOnceRestored = (): void => {
+          if (stageNow !== at) return;
+          if (source.holder(leader) !== ends) return void fleet.queue.after(5, endOnceRestored);
+          source.ask('PUT', `/v1/session/destroy/${ends}`);
+          for (const id of contenders) contend(id);
+        };
+        fleet.migration.onStage = (_, { stage }) => {
+          stageNow = stage;
+          endOnceRestored();
+        };
+        const { result } = await clients.rollBack();
+        await scene.pass(20_000);
+        const delays = [...grantedMs.values()].map((ms) => ms - must(source.endedMs.get(ends)));
+        expect([result, delays.map((ms) => ms >= 1000 * seconds)]).toEqual(['done', [true]]);
+        expect([source.holder(leader)]).toEqual([...grantedMs.keys()]);
+      },
+      0,
+      plan,
+    ),
+);
