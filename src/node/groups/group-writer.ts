@@ -106,6 +106,7 @@ export class GroupWriter implements Writer {
     previous: { readonly seq: number; readonly stamp: number },
     now: Instant,
     fill: (draft: Draft) => void,
+    markRelease: (scope: WriteScope, session: string) => boolean = () => true,
   ): Omit<Batch, 'memo'> {
     const core = this.#core;
     const entries: ReplicatedRecord[][] = [];
@@ -125,6 +126,7 @@ export class GroupWriter implements Writer {
         journal: core.journal,
         keepsChanges: true,
         room: { bytes: batchBytesMax, records: batchRecordsMax },
+        markRelease,
       });
       const value = work(scope);
       this.followUps.unreleased(scope.unreleased);
