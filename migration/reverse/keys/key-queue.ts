@@ -12,6 +12,7 @@ export interface TakenKeys {
 interface Waiting {
   readonly sinceMs: number;
   readonly born: number | undefined;
+  readonly isDeleted?: true;
 }
 
 export interface BatchBounds {
@@ -67,10 +68,15 @@ export class KeyQueue {
     return true;
   }
 
-  /** A new key that was deleted while it waited needs no place in the order. */
+  /** A key that is deleted while it waits, or is taken, goes to the end. An earlier key may be the same item under another name. */
   noteDeleted(key: string): void {
-    const waiting = this.#queued.get(key);
-    if (waiting?.born !== undefined) this.#queued.set(key, { ...waiting, born: undefined });
+    if (!this.#queued.delete(key) && this.#queued.size >= this.#keysMax) return;
+    this.#queued.set(key, { sinceMs: this.#monoMs(), born: undefined, isDeleted: true });
+  }
+
+  /** Whether the key was deleted after it was taken, so that a later batch must write its deletion. */
+  isDeletedLater(key: string): boolean {
+    return this.#queued.get(key)?.isDeleted === true;
   }
 
   *newKeys(): Iterable<string> {
@@ -106,7 +112,9 @@ export class KeyQueue {
       done,
       failed: () => {
         done();
-        const again = new Map([...taken].filter(([key]) => this.#queued.get(key)?.born === undefined));
+        const again = new Map(
+          [...taken].filter(([key]) => this.#queued.get(key)?.born === undefined && !this.isDeletedLater(key)),
+        );
         this.#queued = new Map([...again, ...[...this.#queued].filter(([key]) => !again.has(key))]);
       },
     };

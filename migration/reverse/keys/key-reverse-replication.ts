@@ -14,6 +14,7 @@
 // B4. A key is deleted at Consul only if a tombstone proves that a client has deleted it.
 
 import { copyingOf, type PhaseRule } from '../../../src/state/migration/phases.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 import { keyOfTopic, topic } from '../../../src/state/topics.ts';
 import type { Leadership } from '../../ports/gateway-port.ts';
 import { actsFor, leadershipOf } from '../../ports/leadership.ts';
@@ -198,13 +199,18 @@ export function openKeyReverseReplication(
   const onCommit = (touched: ReadonlySet<string>): void => {
     if (touched.has(topic.zones) || touched.has(topic.groups)) realign();
     if (running.size === 0) return;
+    const deleted: [RuleReverseReplication, string][] = [];
     for (const name of touched) {
       const key = keyOfTopic(name);
       if (key === undefined) continue;
       const rule = phases.ofKey(key);
       const one = rule === undefined ? undefined : running.get(rule.prefix);
-      if (one !== undefined && isOwn(key, one.rule.prefix)) one.committed(key);
+      if (one === undefined || !isOwn(key, one.rule.prefix)) continue;
+      if (gateway.view.get(Kind.kv, key)?.value) one.committed(key);
+      else deleted.push([one, key]);
     }
+    // A batch may end inside a commit, and Consul must get the new key of a moved item first.
+    for (const [one, key] of deleted) one.committed(key);
   };
 
   const runningAt = async (prefix: string): Promise<RuleReverseReplication> => {

@@ -292,7 +292,7 @@ export class RuleReverseReplication {
     await this.#continuity.assertUnbroken();
     const [{ baseline }, restores] = [this.#continuity, this.#restores];
     this.#overflowed = false;
-    const missing: string[] = [];
+    const [missing, deleted]: [string[], string[]] = [[], []];
     const result = await sweepKeys({
       ...this.#options,
       decisions: this.#decisions,
@@ -300,10 +300,15 @@ export class RuleReverseReplication {
       signal,
       isInherited: (index) => this.#continuity.isInherited(index),
       isQueued: (key) => this.#queue.has(key),
-      onDiffering: (key, isMissing) => (isMissing ? void missing.push(key) : this.#touched(key)),
+      onDiffering: (key, isMissing) => {
+        if (isMissing) missing.push(key);
+        else if (this.#order.bornOf(key) === undefined) deleted.push(key);
+        else this.#touched(key);
+      },
       locks: this.locks,
     }).finally(() => {
       for (const { key, born } of this.#order.afterSweep(missing)) this.#touched(key, born);
+      for (const key of deleted) this.#touched(key);
     });
     if (restores !== this.#restores) throw new Trouble('Consul was restored during the comparison');
     this.#uncopied = result.uncopied;
@@ -604,7 +609,9 @@ export class RuleReverseReplication {
       }
     }
     await store.write(...changes);
-    return writes.filter(({ key, content }) => content !== null || !this.locks.keeps(key));
+    return writes.filter(
+      ({ key, content }) => content !== null || !(this.locks.keeps(key) || this.#queue.isDeletedLater(key)),
+    );
   }
 
   /** The entries of these keys at Consul; null for a key that is missing, or that no request may name. */

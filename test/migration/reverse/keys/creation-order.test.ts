@@ -72,8 +72,8 @@ test('during a backlog a deletion waits for earlier new keys, and a deleted new 
   queue.noteDeleted('done/1');
   queue.add('todo/2');
   expect(drain()).toEqual([
-    ['done/0', 'done/1'],
-    ['done/2', 'todo/2'],
+    ['done/0'],
+    ['done/2', 'done/1', 'todo/2'],
   ]);
 });
 
