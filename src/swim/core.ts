@@ -77,7 +77,7 @@ export class SwimCore {
     this.profile = profile;
     this.random = random;
     this.refuses = options.refuses ?? (() => undefined);
-    this.restored = new RestoredMembers(known.length === 0);
+    this.restored = new RestoredMembers(known.map(({ facts }) => facts.id));
     this.removed = new RemovedMembers(options.removed ?? [], options.nowMs);
     this.cluster = options.cluster;
     this.nowMs = options.nowMs;
@@ -244,7 +244,7 @@ export class SwimCore {
   /** Another member does not know one that this member restored from disk: all others may have forgotten it. */
   doubt(id: string): void {
     const member = this.roster.get(id);
-    if (member === undefined || id === this.selfId) return;
+    if (member === undefined || id === this.selfId || !this.restored.has(id)) return;
     if (isLive(member)) this.restored.doubt(id);
     else this.forget(member);
   }

@@ -9,9 +9,15 @@ export class RestoredMembers {
   #currentFromMs = Infinity;
   #compared: boolean;
   readonly #doubted = new Set<string>();
+  readonly #ids: ReadonlySet<string>;
 
-  constructor(isEmpty: boolean) {
-    this.#compared = isEmpty;
+  constructor(ids: readonly string[]) {
+    this.#ids = new Set(ids);
+    this.#compared = ids.length === 0;
+  }
+
+  has(id: string): boolean {
+    return this.#ids.has(id);
   }
 
   /** Whether any other member has answered since the start. */

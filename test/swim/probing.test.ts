@@ -242,3 +242,11 @@ describe('another process with the id of this member', () => {
     expect(one.effects.filter(({ kind }) => kind === 'conflict')).toHaveLength(1);
   });
 });
+
+test('a member that was learnt by gossip fails, and is not forgotten, although a peer lacked it just after the start', () => {
+  const one = new OneMember(2);
+  one.hear(2, gossip(2, say(3, 'alive', 1, { facts: factsOf(3) })));
+  one.hear(2, { kind: 'summary', sender: idOf(2), from: '', to: '', entries: [] });
+  for (let i = 0; i < 1200; i++) one.run(50).answer(3);
+  expect(one.state(3)).toBe('failed');
+});
