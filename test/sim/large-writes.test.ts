@@ -100,7 +100,10 @@ test.each<[string, Command]>([
   ['a tree of 300 keys', { kind: 'kv-delete-tree', prefix: 'few/' }],
   ['300 keys by a transaction', { kind: 'txn', ops: [kvOp('delete-tree', 'few/')] }],
   ['the 300 locks of a session', { kind: 'session-destroy', id: other }],
-  ['the 300 locks of a deregistered node', { kind: 'catalog-deregister', node: 'n2', serviceId: '', checkId: '' }],
+  [
+    'the 300 locks of a deregistered node',
+    { kind: 'catalog-deregister', node: 'n2', serviceId: '', checkId: '' },
+  ],
 ])('a gateway outside the group waits for the last entry of the deletion of %s', async (_, command) => {
   const { quiet } = world;
   await quiet.do(world.actor(eu), register('n2'));

@@ -260,7 +260,7 @@ test.each(['local-reads', 'cutover'])(
   async (phase) => {
     await atFarSite('1', {}, async (site) => {
       if (phase === 'cutover') await site.cutOver();
-      site.delay(17);
+      site.delay(25);
       let clean = await site.window('0', steady);
       for (const seed of ['1', '2', '3']) {
         const next = await site.window(seed, steady);

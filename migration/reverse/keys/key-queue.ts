@@ -113,7 +113,9 @@ export class KeyQueue {
       failed: () => {
         done();
         const again = new Map(
-          [...taken].filter(([key]) => this.#queued.get(key)?.born === undefined && !this.isDeletedLater(key)),
+          [...taken].filter(
+            ([key]) => this.#queued.get(key)?.born === undefined && !this.isDeletedLater(key),
+          ),
         );
         this.#queued = new Map([...again, ...[...this.#queued].filter(([key]) => !again.has(key))]);
       },

@@ -71,10 +71,7 @@ test('during a backlog a deletion waits for earlier new keys, and a deleted new 
   create(3, 'done');
   queue.noteDeleted('done/1');
   queue.add('todo/2');
-  expect(drain()).toEqual([
-    ['done/0'],
-    ['done/2', 'done/1', 'todo/2'],
-  ]);
+  expect(drain()).toEqual([['done/0'], ['done/2', 'done/1', 'todo/2']]);
 });
 
 test('no key is deleted before the new keys of its batch exist, so Consul never lacks an item that a client has moved', () => {
