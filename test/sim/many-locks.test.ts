@@ -234,7 +234,7 @@ test.each([
           });
         const endOnceRestored = (): void => {
           if (stageNow !== at) return;
-          if (source.holder(leader) !== ends) return void fleet.queue.after(5, endOnceRestored);
+          if (source.holder(leader) !== ends) return fleet.queue.after(5, endOnceRestored);
           source.ask('PUT', `/v1/session/destroy/${ends}`);
           for (const id of contenders) contend(id);
         };
