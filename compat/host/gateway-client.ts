@@ -135,6 +135,8 @@ export class GatewayClient implements GatewayCalls {
     const request = this.#request(gateway, 'once', {
       method: 'CONNECT',
       path: connectTarget(connectionKind),
+      // Node would take the target for the host, and look for that name in the gateway's certificate.
+      headers: { host: new URL(gateway).host },
     });
     const late = setTimeout(() => request.destroy(new Error('no response in time')), answerMsMax).unref();
     request.on('error', (error: NodeJS.ErrnoException) =>
