@@ -58,11 +58,11 @@ export const flag: Schema<boolean> = plain('true or false', (raw) => typeof raw 
  */
 export function text<T extends string = string>(charsMax: number): Schema<T> {
   return {
-    pack: (value) => value,
+    pack: (value) => value.toWellFormed(),
     unpack: (raw, at) => {
       if (typeof raw !== 'string' || raw.length > charsMax)
         return malformed(at, `a text of at most ${charsMax}`);
-      return (raw as unknown as WellFormable).toWellFormed() as T;
+      return raw.toWellFormed() as T;
     },
   };
 }
@@ -72,11 +72,6 @@ export function text<T extends string = string>(charsMax: number): Schema<T> {
  * would stop at that entry of the sender's log for ever. The owner limits new names, in src/state/write-limits.ts.
  */
 export const anyText: Schema<string> = text(Infinity);
-
-/** Part of ES2024; Node has it since version 20. */
-interface WellFormable {
-  toWellFormed(): string;
-}
 
 /** Bytes, copied when they are decoded: a stored value must not keep its whole packet or frame in memory. */
 export function bytes(bytesMax: number): Schema<Uint8Array> {
