@@ -163,7 +163,7 @@ describe('the comparison under a write pause', () => {
       }
     });
     await expect(
-      await fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true }),
+      fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true }),
     ).resolves.toBeUndefined();
   });
 });
