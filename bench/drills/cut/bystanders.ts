@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
-import { Resolver } from 'node:dns/promises';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
+import dnsPacket from 'dns-packet';
 import type { Site } from '../../../test/site/site.ts';
 import { runCommand } from '../../../test/support/agent-process.ts';
 import { saveSnapshot } from '../../../test/support/consul-snapshot.ts';
@@ -73,16 +75,36 @@ function discovery({ first, hosts, tokens, installation, place }: Site, program:
   };
 }
 
+/**
+ * Asks dnsmasq twice from one port, as the C library does. Only such a repetition makes dnsmasq try its other servers, and Node's
+ * resolver takes a new port for each try.
+ */
+async function lookUp(): Promise<void> {
+  const socket = createSocket('udp4');
+  const query = dnsPacket.encode({
+    id: Math.floor(Math.random() * 2 ** 16),
+    flags: dnsPacket.RECURSION_DESIRED,
+    questions: [{ type: 'A', name: 'web.service.consul' }],
+  });
+  const send = (): void => socket.send(query, 5300, '127.0.0.1');
+  const again = setTimeout(send, 2000);
+  try {
+    send();
+    const [message] = (await once(socket, 'message', { signal: AbortSignal.timeout(4000) }).catch(() => {
+      throw new Error('ETIMEOUT');
+    })) as [Buffer];
+    assert.ok(dnsPacket.decode(message).answers?.length, 'the response has no address');
+  } finally {
+    clearTimeout(again);
+    socket.close();
+  }
+}
+
 /** dnsmasq forwards to all servers. A client with a resolver's usual second try looks up a service four times a second. */
 function nameServer({ servers }: Site): Bystander {
   const forwarders = servers.map(({ address }) => `--server=/consul/${address}#8600`);
   const flags = '-k -C /dev/null --pid-file= --no-resolv -z -a 127.0.0.1 -p 5300'.split(' ');
   const child = spawn('dnsmasq', [...flags, ...forwarders], { stdio: 'ignore' });
-  const lookUp = (): Promise<unknown> => {
-    const resolver = new Resolver({ timeout: 2000, tries: 2 });
-    resolver.setServers(['127.0.0.1:5300']);
-    return resolver.resolve4('web.service.consul');
-  };
   const failed: string[] = [];
   const started = eventually(() => lookUp().then(() => true));
   void started.then(async () => {
