@@ -38,11 +38,11 @@ export const inRestartsOfConsul: Losses = {
       ? ['New leader elected', /./]
       : [
           'Consul agent running',
-          /\b50[03] .*(EOF|broken pipe|connection reset by peer|node is not the leader)$|^DNS.*ESERVFAIL/,
+          /\b50[03] .*(EOF|stream closed|broken pipe|connection reset by peer|node is not the leader)$|^DNS.*ESERVFAIL/,
         ];
-    const restarts = (
-      await Promise.all(site.servers.map((each) => spansIn(each, 'Starting grapevine-swap.service', end)))
-    ).flat();
+    // A leader hands over before its unit starts.
+    const begin = 'Starting grapevine-swap.service|new leader elected, stepping down';
+    const restarts = (await Promise.all(site.servers.map((each) => spansIn(each, begin, end)))).flat();
     return (await outsideRestarts(failures, site)).filter(
       (failure) =>
         !(text.test(failure.why) && meets(failure, restarts)) &&
