@@ -155,7 +155,8 @@ export function openAcl(parts: AclParts): Acl {
         ? inTime(fleet.clock, fleet.ownerWaitMs, completed)
         : undefined,
   });
-  const stopHearing = loop.onCommit((touched) => {
+  // This outlasts `stop`, because a stopping gateway still serves requests, and must not use cached permissions for them.
+  loop.onCommit((touched) => {
     if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);
     if (touched.has(topic.migration)) defaultPolicy = defaultPolicyOf(parts);
     own.touch(touched);
@@ -289,10 +290,7 @@ export function openAcl(parts: AclParts): Acl {
       if (sealing !== undefined) every(repairMs, () => sealing.repair());
       if (staleLimit !== undefined) every(staleLimit.renewMs, () => staleLimit.renew());
     },
-    stop: () => {
-      stopped.abort();
-      stopHearing();
-    },
+    stop: () => stopped.abort(),
   };
 }
 

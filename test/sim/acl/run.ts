@@ -20,6 +20,8 @@ import { AclProcess } from './process.ts';
 export interface AclMutation extends Pick<Mutation, 'install' | 'machine'> {
   /** Replaces the store that access control sees. */
   readonly view?: (store: Store) => Store;
+  /** Is called for each running gateway, once the fleet is bootstrapped. */
+  readonly whenPrepared?: (at: AclProcess) => void;
 }
 
 export interface AclResult {
@@ -102,6 +104,7 @@ class AclRun {
     const restore = this.#time.install();
     try {
       await this.#prepare();
+      for (const at of this.#running) this.#mutation.whenPrepared?.(at);
       await this.#work();
       await this.#checkEnd();
     } finally {
