@@ -162,9 +162,7 @@ describe('the comparison under a write pause', () => {
         await compareStored(fixture);
       }
     });
-    await expect(
-      fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true }),
-    ).resolves.toBeUndefined();
+    await expect(fc.assert(property, { seed: 1, numRuns: 15, endOnFailure: true })).resolves.toBeUndefined();
   });
 });
 
