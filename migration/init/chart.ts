@@ -24,6 +24,15 @@ import { withoutAddress } from './printed-steps.ts';
 
 const secretName = basename(dirname(mountedFile));
 
+const parts = ['server', 'client'] as const;
+type Part = (typeof parts)[number];
+
+/**
+ * While Consul has the client ports, the chart's probe passes before a new server votes. Autopilot promotes it after 10 s of health, and
+ * looks every 10 s. If the next server stops before that, Consul can lose its majority.
+ */
+const untilVoterSeconds = 20;
+
 const quantities = z.record(z.string(), z.union([z.string(), z.number()]).nullable()).nullish();
 const agentsForm = z.object({
   image: z.string().nullish(),
@@ -32,7 +41,7 @@ const agentsForm = z.object({
 });
 const valuesForm = z.object({
   global: z.object({ image: z.string() }),
-  server: agentsForm.extend({ updatePartition: z.number().nullish() }),
+  server: agentsForm,
   client: agentsForm,
 });
 
@@ -72,7 +81,10 @@ export function inChart(
 ): ContainerWay {
   const { directory, fields, site } = basis;
   const consulImage = values.server.image ?? values.global.image;
-  const [valuesFile, secretFile] = [join(directory, 'values.yaml'), join(directory, 'secret.yaml')];
+  const secretFile = join(directory, 'secret.yaml');
+  const valuesFile = (part: Part): string => join(directory, `${part}-values.yaml`);
+  const upgrade = (part: Part, more = ''): string =>
+    `helm upgrade -n ${namespace} ${shellWord(name)} hashicorp/consul --version ${shellWord(version)} --reuse-values -f ${shellWord(valuesFile(part))} --set ${part}.image="$IMAGE"${more} --wait --timeout 15m`;
   const changes = {
     server: {
       // Helm replaces a list as a whole.
@@ -100,16 +112,17 @@ export function inChart(
   return {
     files: [
       dockerfile(basis, consulImage),
-      { path: valuesFile, lines: linesOf(changes) },
+      ...parts.map((part) => ({ path: valuesFile(part), lines: linesOf({ [part]: changes[part] }) })),
       { path: secretFile, lines: linesOf(secret) },
     ],
     steps: [
       buildStep(basis, '--push -t "$IMAGE"', ' First set IMAGE to a name in your registry, with a tag.'),
       { text: "Store the gateways' file.", commands: [`kubectl apply -f ${shellWord(secretFile)}`] },
       {
-        text: 'Replace the pods. Add these values to your own files too, so that no later upgrade brings back the old image.',
+        text: "Replace the servers' pods one at a time, and then the clients'. Add these values to your own files too, so that no later upgrade brings back the old image.",
+        // With ACLs, a new client pod logs in at one server's address. If that server is being replaced, it keeps asking there for minutes.
         commands: [
-          `helm upgrade -n ${namespace} ${shellWord(name)} hashicorp/consul --version ${shellWord(version)} --reuse-values -f ${shellWord(valuesFile)} --set server.image="$IMAGE",client.image="$IMAGE" --wait --timeout 15m`,
+          `(for n in ${[...pods.keys()].reverse().join(' ')}; do ${upgrade('server', ',server.updatePartition=$n')} && sleep ${untilVoterSeconds} || exit; done; ${upgrade('client')})`,
         ],
       },
       {
@@ -128,9 +141,6 @@ export function inChart(
         ? [
             'resources is a text in your values, so it was not raised. Add 1 core and 1 GiB to the limits of a server, and half a core and 256 MiB to those of a client',
           ]
-        : []),
-      ...(values.server.updatePartition
-        ? ['server.updatePartition keeps the new image from some servers: set it to 0']
         : []),
     ],
   };

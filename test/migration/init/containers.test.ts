@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { describe, expect, test } from '@jest/globals';
 import { parse } from 'yaml';
 import { inChart, type Release } from '../../../migration/init/chart.ts';
@@ -117,12 +118,37 @@ test('the override ends the build of the old image', () => {
 test("the chart's values keep the site's volumes, and add to its resources without setting new limits", () => {
   const own = { type: 'secret', name: 'acl', load: true };
   const resources = { requests: { cpu: 0.5, memory: '1.5Gi' }, limits: { memory: '2Gi' } };
-  expect(yamlOf(inChart(basis, release({ extraVolumes: [own], resources })), 'values.yaml')).toEqual({
+  expect(yamlOf(inChart(basis, release({ extraVolumes: [own], resources })), 'server-values.yaml')).toEqual({
     server: {
       extraVolumes: [own, { type: 'secret', name: 'grapevine', load: false }],
       resources: { requests: { cpu: '600m', memory: '1792Mi' }, limits: { memory: '3072Mi' } },
     },
-    client: {},
+  });
+});
+
+describe("the chart's pods", () => {
+  const servers = [0, 1, 2].flatMap(() => basis.site.servers);
+  const way = inChart({ ...basis, site: { ...basis.site, servers } }, release({}));
+  const line = must(way.steps.flatMap(({ commands }) => commands).find((each) => each.includes('helm ')));
+  const callsIfHelmReturns = (code: number): readonly string[] => {
+    const fakes = `IMAGE=new; helm() { shift 8; echo "$@"; return ${code}; }; sleep() { echo sleep "$@"; }`;
+    return spawnSync('sh', ['-c', `${fakes}; ${line}`], { encoding: 'utf8' })
+      .stdout.trimEnd()
+      .split('\n');
+  };
+  const ofServer = (at: number): string =>
+    `-f files/server-values.yaml --set server.image=new,server.updatePartition=${at} --wait --timeout 15m`;
+
+  test('are replaced one server at a time, with time to become a voter, and the clients last', () => {
+    expect(callsIfHelmReturns(0)).toEqual([
+      ...[2, 1, 0].flatMap((at) => [ofServer(at), 'sleep 20']),
+      '-f files/client-values.yaml --set client.image=new --wait --timeout 15m',
+    ]);
+    expect(yamlOf(way, 'client-values.yaml')).toEqual({ client: {} });
+  });
+
+  test('are left alone after a failed upgrade', () => {
+    expect(callsIfHelmReturns(1)).toEqual([ofServer(2)]);
   });
 });
 
