@@ -576,6 +576,8 @@ export const calls = {
       z.object({
         index: z.number(),
         deleted: z.boolean(),
+        /** A session held the key after that write. */
+        locked: z.boolean().optional(),
         open: z.boolean(),
         /** The gateway wrote the key without learning the index. */
         mayBeOwn: z.boolean().optional(),
@@ -588,7 +590,13 @@ export const calls = {
   /** Tells the copier of a write at Consul that another gateway has stored, and has not made itself. */
   foreignWrite: call({
     topic: 'bypass-seen',
-    request: z.object({ key, index: z.number(), deleted: z.boolean() }),
+    request: z.object({
+      key,
+      index: z.number(),
+      deleted: z.boolean(),
+      /** If no session holds the key after the write: the index of the version that the gateway had before. */
+      freeAfterIndex: z.number().optional(),
+    }),
     reply: nothing,
     limitMs: () => 3000,
   }),

@@ -292,9 +292,9 @@ export class DualWriter {
   }
 
   #noteOwn(records: Written['records']): void {
-    for (const { key, stamp, value } of records) {
+    for (const { key, stamp, value, ix } of records) {
       this.#proxy.sawIndex(stamp);
-      this.ownWrites.note(key, { index: stamp, deleted: value === null });
+      this.ownWrites.note(key, { index: stamp, deleted: value === null, locked: ix !== null });
     }
   }
 

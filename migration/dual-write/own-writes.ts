@@ -11,9 +11,13 @@ const treesMax = 1000;
 interface OwnWrite {
   readonly index: number;
   readonly deleted: boolean;
+  /** A session held the key after the write. */
+  readonly locked?: boolean;
 }
 
-interface Remembered extends OwnWrite {
+interface DeletedTree {
+  readonly prefix: string;
+  readonly index: number;
   readonly atMs: number;
 }
 
@@ -32,7 +36,7 @@ export class OwnWrites {
   #older = new Map<string, OwnWrite[]>();
   #newerCount = 0;
   #newerSinceMs = -Infinity;
-  #trees: readonly (Remembered & { readonly prefix: string })[] = [];
+  #trees: readonly DeletedTree[] = [];
   /** By target, and the targets in the order of their last write. */
   readonly #unindexed = new Map<WriteTarget, UnindexedWrite[]>();
   readonly #unindexedTrees = new Set<WriteTarget>();
@@ -41,7 +45,7 @@ export class OwnWrites {
     this.#monoMs = monoMs;
   }
 
-  note(key: string, { index, deleted }: OwnWrite): void {
+  note(key: string, write: OwnWrite): void {
     const atMs = this.#monoMs();
     if (this.#newerCount >= writesMax || atMs - this.#newerSinceMs >= rememberedMs) {
       this.#older = this.#newer;
@@ -51,15 +55,15 @@ export class OwnWrites {
     }
     this.#newerCount += 1;
     const writes = this.#newer.get(key);
-    if (writes === undefined) this.#newer.set(key, [{ index, deleted }]);
-    else writes.splice(countUpTo(writes, index), 0, { index, deleted });
+    if (writes === undefined) this.#newer.set(key, [write]);
+    else writes.splice(countUpTo(writes, write.index), 0, write);
   }
 
   /** Notes the deletion of all keys below a prefix. */
   noteTree(prefix: string, index: number): void {
     const atMs = this.#monoMs();
     const recent = this.#trees.filter((tree) => atMs - tree.atMs < rememberedMs).slice(1 - treesMax);
-    this.#trees = [...recent, { prefix, index, deleted: true, atMs }];
+    this.#trees = [...recent, { prefix, index, atMs }];
   }
 
   /**
@@ -110,7 +114,8 @@ export class OwnWrites {
     const look = (write: OwnWrite): void => {
       if (write.index <= index && write.index > (latest?.index ?? 0)) latest = write;
     };
-    for (const tree of this.#trees) if (key.startsWith(tree.prefix)) look(tree);
+    for (const tree of this.#trees)
+      if (key.startsWith(tree.prefix)) look({ index: tree.index, deleted: true });
     // The transaction that deletes a tree may write a key of it anew, under the same index.
     for (const writes of [this.#older, this.#newer]) {
       const ofKey = writes.get(key) ?? [];
@@ -119,7 +124,7 @@ export class OwnWrites {
       if (write.index === latest?.index) latest = write;
       else look(write);
     }
-    return latest === undefined ? undefined : { index: latest.index, deleted: latest.deleted };
+    return latest;
   }
 }
 

@@ -207,12 +207,12 @@ export class Repairer {
    * Records the result of this gateway's write. Consul does not tell when a key was deleted, only that it happened after the
    * stored entry.
    */
-  #noteOwn({ key, stamp, value }: MirrorRecord): void {
+  #noteOwn({ key, stamp, value, ix }: MirrorRecord): void {
     const { gateway, ownWrites } = this.#options;
     const deleted = value === null;
     const stored = gateway.view.get(Kind.kv, key)?.stamp ?? 0;
     if (deleted && stored < stamp) ownWrites.note(key, { index: stored + 1, deleted });
-    ownWrites.note(key, { index: stamp, deleted });
+    ownWrites.note(key, { index: stamp, deleted, locked: ix !== null });
   }
 }
 

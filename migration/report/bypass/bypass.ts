@@ -23,7 +23,12 @@ export interface BypassPart extends MigrationPart<PartsStatus['bypass']>, Bypass
   refreshed(record: MirrorRecord): void;
 }
 
-type OwnWrite = Pick<OpenWrite, 'index' | 'deleted'>;
+type OwnWrite = Pick<OpenWrite, 'index' | 'deleted'> & { readonly locked?: boolean };
+
+interface SeenWrite extends OpenWrite {
+  /** If no session holds the key after the write: the index of the version that was stored before, or 0. */
+  readonly freeAfterIndex?: number | undefined;
+}
 
 export interface BypassOptions {
   /** What this gateway wrote at Consul (dual-write/own-writes.ts); undefined: it writes nothing there. */
@@ -41,10 +46,7 @@ export interface BypassOptions {
 }
 
 /** A write at Consul of which no gateway has said yet that it is its own. Times are monotonic milliseconds. */
-interface UnexplainedWrite {
-  readonly key: string;
-  readonly index: number;
-  readonly deleted: boolean;
+interface UnexplainedWrite extends SeenWrite {
   readonly sinceMs: number;
   /** An earlier copier saw it first, and had left out its own writes. */
   readonly isAdopted: boolean;
@@ -63,6 +65,13 @@ const shownMax = 100;
 const dayMs = 24 * 3_600_000;
 
 type LatestWrite = ReplyOf<typeof calls.latestWrites>[number];
+
+/** Whether a gateway's write has led to what was seen at Consul: it is that write, or a lock whose session has ended since. */
+function isResultOf(own: LatestWrite, seen: SeenWrite): boolean {
+  // A short lock can end at Consul before the locked version has reached the gateway that sees the end.
+  if (own.locked === true && own.index > (seen.freeAfterIndex ?? Infinity)) return true;
+  return seen.deleted ? own.deleted : own.index === seen.index && !own.deleted;
+}
 
 /**
  * Finds clients whose writes to Consul bypass the gateways. Whatever the copier brings from Consul must have been
@@ -99,7 +108,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       return undefined;
     const writer = gateway.view.origins().find(({ ref }) => ref === row.origin);
     if (writer?.nodeId !== gateway.nodeId) return undefined;
-    return { index: row.stamp, deleted: row.value === null };
+    return { index: row.stamp, deleted: row.value === null, locked: row.ix !== null };
   };
 
   serve(gateway, calls.latestWrites, (asked) =>
@@ -110,6 +119,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       return {
         index: latest?.index ?? 0,
         deleted: latest?.deleted ?? false,
+        locked: latest?.locked ?? false,
         open: isOpen(key),
         mayBeOwn: latest?.index !== index && own?.mayBeOwn(key, index) === true,
         runningMs: gateway.clock.monoMs() - startedMs,
@@ -168,9 +178,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     for (const [at, write] of writes.entries()) {
       const told = replies.map((reply) => reply?.[at]);
       const latest = told.reduce((a, b) => ((b?.index ?? 0) > (a?.index ?? 0) ? b : a), undefined);
-      const isGateways = write.deleted
-        ? latest?.deleted === true
-        : latest?.index === write.index && !latest.deleted;
+      const isGateways = latest !== undefined && isResultOf(latest, write);
       const isUncertain = isGatewayAway(nowMs) || told.some((one) => one === undefined || one.open);
       if (!isGateways && isUncertain && nowMs - write.sinceMs < patienceMs) {
         write.dueMs = nowMs + graceMs;
@@ -221,12 +229,19 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     return ix === null && earlier !== undefined && earlier.value !== null && earlier.ix !== null;
   };
 
+  const seenWrite = ({ key, stamp, value, ix }: MirrorRecord): SeenWrite => ({
+    key,
+    index: stamp,
+    deleted: value === null,
+    ...(ix === null && { freeAfterIndex: gateway.view.get(Kind.kv, key)?.stamp ?? 0 }),
+  });
+
   serve(gateway, calls.foreignWrite, (write) => {
     if (rules.isWatched(write.key, write.index) && !unexplained.has(nameOf(write))) lookAt(write);
     return {};
   });
 
-  const lookAt = (write: OpenWrite, isAdopted = false): void => {
+  const lookAt = (write: SeenWrite, isAdopted = false): void => {
     const nowMs = gateway.clock.monoMs();
     const name = nameOf(write);
     noteCopied(name);
@@ -277,9 +292,9 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   return {
     applying: (records) => {
       for (const record of records) {
-        const { kind, key, stamp, value } = record;
+        const { kind, key, stamp } = record;
         if (kind !== Kind.kv || key.startsWith(gatewayKeys) || !rules.isWatched(key, stamp)) continue;
-        if (!mayBeSessionEnd(record)) lookAt({ key, index: stamp, deleted: value === null });
+        if (!mayBeSessionEnd(record)) lookAt(seenWrite(record));
       }
     },
     refreshed: (record) => {
@@ -290,9 +305,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
         return;
       noteCopied(nameOf({ key, index }));
       // The copier may be down. A client that bypasses the gateways will write again.
-      askOne(gateway, copier.nodeName, calls.foreignWrite, { key, index, deleted: value === null }).catch(
-        () => countNotLookedAt(),
-      );
+      askOne(gateway, copier.nodeName, calls.foreignWrite, seenWrite(record)).catch(() => countNotLookedAt());
     },
     inWindow: (prefix) => lastOfEachKey(inWindow().filter(({ key }) => key.startsWith(prefix))),
     bypass: (prefix, fromMs = 0) => {

@@ -190,6 +190,41 @@ test('finds a write and a deletion directly at Consul between writes of the same
   expect(found()).toEqual(['+app/k', '-app/k']);
 });
 
+test.each([
+  ['frees the key, is no', { ends: 'release', stored: 10 }, []],
+  ['deletes the key, is no', { ends: 'delete', stored: 10 }, []],
+  ['frees a new key, is no', { ends: 'release', stored: 0 }, []],
+  ['was copied already, does not hide a later', { ends: 'release', stored: 21 }, ['+app/k']],
+  ['has not come, does not hide a', { ends: 'never', stored: 10 }, ['+app/k']],
+] as const)(
+  'the end of a lock that was taken through a gateway, if it %s write directly at Consul',
+  async (_title, { ends, stored }, expected) => {
+    const version = (modifyIndex: number, session = ''): MirrorRecord =>
+      kvRecord({
+        key: 'app/k',
+        createIndex: 1,
+        modifyIndex,
+        flags: 0n,
+        lockIndex: 1,
+        session,
+        value: Buffer.from('v'),
+      });
+    await gateways[0]?.gateway.propose({
+      kind: 'mirror-apply',
+      source: 'dc1:test',
+      timeline: 0,
+      cursors: {},
+      records: stored === 0 ? [] : [version(stored)],
+    });
+    gateways[1]?.requests.dual?.ownWrites.note('app/k', { index: 20, deleted: false, locked: true });
+    const holder = ends === 'never' ? '01ede220-cf41-5007-db9e-cd7563f669b9' : '';
+    copier().applying([ends === 'delete' ? kvAbsence('app/k', 30) : version(30, holder)]);
+    expect(status().waiting).toBe(1);
+    await until(() => status().waiting === 0);
+    expect(found()).toEqual(expected);
+  },
+);
+
 test('a write directly at Consul that the copier has stored is not taken for its own, and is still shown after a restart', async () => {
   const { store } = (gateways[0] as MigratingGateway).http.machine;
   const id = '0123456789abcdef0123456789abcdef' as OriginId;
