@@ -122,7 +122,7 @@ export function inChart(
         text: "Replace the servers' pods one at a time, and then the clients'. Add these values to your own files too, so that no later upgrade brings back the old image.",
         // With ACLs, a new client pod logs in at one server's address. If that server is being replaced, it keeps asking there for minutes.
         commands: [
-          `(for n in ${[...pods.keys()].reverse().join(' ')}; do ${upgrade('server', ',server.updatePartition=$n')} && sleep ${untilVoterSeconds} || exit; done; ${upgrade('client')})`,
+          `(for n in ${[...pods.keys()].toReversed().join(' ')}; do ${upgrade('server', ',server.updatePartition=$n')} && sleep ${untilVoterSeconds} || exit; done; ${upgrade('client')})`,
         ],
       },
       {
