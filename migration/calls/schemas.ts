@@ -153,8 +153,12 @@ export const gatewayFactsSchema = z.object({
 
 export type GatewayFacts = z.infer<typeof gatewayFactsSchema>;
 
-const openWrite = z.object({ key: z.string().max(65_536), index: z.number(), deleted: z.boolean() });
-const bypassWrite = openWrite.extend({
+const writeAtConsul = z.object({ key: z.string().max(65_536), index: z.number(), deleted: z.boolean() });
+export const openWriteSchema = writeAtConsul.extend({
+  /** If no session holds the key after the write: the index of the last version that was seen before it, or 0. */
+  freeAfterIndex: z.number().optional(),
+});
+const bypassWrite = writeAtConsul.extend({
   atMs: z.number(),
   /** A gateway was lost or restarted at about that time, and may have made the write. */
   isOriginUnknown: z.boolean().optional(),
@@ -164,7 +168,7 @@ export const bypassFindingsSchema = z.object({
   nodeId: z.string().max(64),
   revision: z.number(),
   found: z.array(bypassWrite).max(10_000).readonly(),
-  open: z.array(openWrite).max(10_000).readonly(),
+  open: z.array(openWriteSchema).max(10_000).readonly(),
 });
 export type BypassFindings = z.infer<typeof bypassFindingsSchema>;
 

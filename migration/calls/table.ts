@@ -10,6 +10,7 @@ import { usesModel } from '../report/usage/usage-model.ts';
 import type { Call } from './calls.ts';
 import {
   bypassFindingsSchema,
+  openWriteSchema,
   gatewayFactsSchema,
   headsSchema,
   kindSchema,
@@ -590,13 +591,7 @@ export const calls = {
   /** Tells the copier of a write at Consul that another gateway has stored, and has not made itself. */
   foreignWrite: call({
     topic: 'bypass-seen',
-    request: z.object({
-      key,
-      index: z.number(),
-      deleted: z.boolean(),
-      /** If no session holds the key after the write: the index of the version that the gateway had before. */
-      freeAfterIndex: z.number().optional(),
-    }),
+    request: openWriteSchema,
     reply: nothing,
     limitMs: () => 3000,
   }),

@@ -15,9 +15,7 @@ interface OwnWrite {
   readonly locked?: boolean;
 }
 
-interface DeletedTree {
-  readonly prefix: string;
-  readonly index: number;
+interface Remembered extends OwnWrite {
   readonly atMs: number;
 }
 
@@ -32,11 +30,11 @@ interface UnindexedWrite {
 export class OwnWrites {
   readonly #monoMs: () => number;
   /** By key, ordered by index: one key may have all of them. When the newer writes are many or old, they take the place of the older ones. */
-  #newer = new Map<string, OwnWrite[]>();
-  #older = new Map<string, OwnWrite[]>();
+  #newer = new Map<string, Remembered[]>();
+  #older = new Map<string, Remembered[]>();
   #newerCount = 0;
   #newerSinceMs = -Infinity;
-  #trees: readonly DeletedTree[] = [];
+  #trees: readonly (Remembered & { readonly prefix: string })[] = [];
   /** By target, and the targets in the order of their last write. */
   readonly #unindexed = new Map<WriteTarget, UnindexedWrite[]>();
   readonly #unindexedTrees = new Set<WriteTarget>();
@@ -45,8 +43,9 @@ export class OwnWrites {
     this.#monoMs = monoMs;
   }
 
-  note(key: string, write: OwnWrite): void {
+  note(key: string, { index, deleted, locked = false }: OwnWrite): void {
     const atMs = this.#monoMs();
+    const write = { index, deleted, locked, atMs };
     if (this.#newerCount >= writesMax || atMs - this.#newerSinceMs >= rememberedMs) {
       this.#older = this.#newer;
       this.#newer = new Map();
@@ -56,14 +55,14 @@ export class OwnWrites {
     this.#newerCount += 1;
     const writes = this.#newer.get(key);
     if (writes === undefined) this.#newer.set(key, [write]);
-    else writes.splice(countUpTo(writes, write.index), 0, write);
+    else writes.splice(countUpTo(writes, index), 0, write);
   }
 
   /** Notes the deletion of all keys below a prefix. */
   noteTree(prefix: string, index: number): void {
     const atMs = this.#monoMs();
     const recent = this.#trees.filter((tree) => atMs - tree.atMs < rememberedMs).slice(1 - treesMax);
-    this.#trees = [...recent, { prefix, index, atMs }];
+    this.#trees = [...recent, { prefix, index, deleted: true, atMs }];
   }
 
   /**
@@ -110,12 +109,11 @@ export class OwnWrites {
 
   /** The newest write of a key up to an index. */
   latest(key: string, index: number): OwnWrite | undefined {
-    let latest: OwnWrite | undefined;
-    const look = (write: OwnWrite): void => {
+    let latest: Remembered | undefined;
+    const look = (write: Remembered): void => {
       if (write.index <= index && write.index > (latest?.index ?? 0)) latest = write;
     };
-    for (const tree of this.#trees)
-      if (key.startsWith(tree.prefix)) look({ index: tree.index, deleted: true });
+    for (const tree of this.#trees) if (key.startsWith(tree.prefix)) look(tree);
     // The transaction that deletes a tree may write a key of it anew, under the same index.
     for (const writes of [this.#older, this.#newer]) {
       const ofKey = writes.get(key) ?? [];
@@ -124,7 +122,10 @@ export class OwnWrites {
       if (write.index === latest?.index) latest = write;
       else look(write);
     }
-    return latest;
+    if (latest === undefined) return undefined;
+    // On a quiet gateway a write stays here for long. An old lock must not explain what happens to its key today.
+    const isLocked = latest.locked === true && this.#monoMs() - latest.atMs < rememberedMs;
+    return { index: latest.index, deleted: latest.deleted, ...(isLocked && { locked: true }) };
   }
 }
 

@@ -23,12 +23,7 @@ export interface BypassPart extends MigrationPart<PartsStatus['bypass']>, Bypass
   refreshed(record: MirrorRecord): void;
 }
 
-type OwnWrite = Pick<OpenWrite, 'index' | 'deleted'> & { readonly locked?: boolean };
-
-interface SeenWrite extends OpenWrite {
-  /** If no session holds the key after the write: the index of the version that was stored before, or 0. */
-  readonly freeAfterIndex?: number | undefined;
-}
+type OwnWrite = Pick<OpenWrite, 'index' | 'deleted'> & { readonly locked?: boolean | undefined };
 
 export interface BypassOptions {
   /** What this gateway wrote at Consul (dual-write/own-writes.ts); undefined: it writes nothing there. */
@@ -46,7 +41,7 @@ export interface BypassOptions {
 }
 
 /** A write at Consul of which no gateway has said yet that it is its own. Times are monotonic milliseconds. */
-interface UnexplainedWrite extends SeenWrite {
+interface UnexplainedWrite extends OpenWrite {
   readonly sinceMs: number;
   /** An earlier copier saw it first, and had left out its own writes. */
   readonly isAdopted: boolean;
@@ -66,11 +61,14 @@ const dayMs = 24 * 3_600_000;
 
 type LatestWrite = ReplyOf<typeof calls.latestWrites>[number];
 
-/** Whether a gateway's write has led to what was seen at Consul: it is that write, or a lock whose session has ended since. */
-function isResultOf(own: LatestWrite, seen: SeenWrite): boolean {
-  // A short lock can end at Consul before the locked version has reached the gateway that sees the end.
-  if (own.locked === true && own.index > (seen.freeAfterIndex ?? Infinity)) return true;
-  return seen.deleted ? own.deleted : own.index === seen.index && !own.deleted;
+/** A short lock can end at Consul before the locked version has reached the gateway that sees the end. */
+function isEndOfLock(own: OwnWrite, seen: OpenWrite): boolean {
+  return own.locked === true && own.index > (seen.freeAfterIndex ?? Infinity);
+}
+
+/** Whether a gateway's write has led to what was seen at Consul. */
+function isResultOf(own: OwnWrite, seen: OpenWrite): boolean {
+  return isEndOfLock(own, seen) || (seen.deleted ? own.deleted : own.index === seen.index && !own.deleted);
 }
 
 /**
@@ -229,21 +227,35 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     return ix === null && earlier !== undefined && earlier.value !== null && earlier.ix !== null;
   };
 
-  const seenWrite = ({ key, stamp, value, ix }: MirrorRecord): SeenWrite => ({
+  /** The index of the stored version of a key, if that is older than `index`. Otherwise 0: the version before it is not known. */
+  const storedBefore = (key: string, index: number): number => {
+    const stamp = gateway.view.get(Kind.kv, key)?.stamp ?? 0;
+    return stamp < index ? stamp : 0;
+  };
+
+  const seenWrite = ({ key, stamp, value, ix }: MirrorRecord): OpenWrite => ({
     key,
     index: stamp,
     deleted: value === null,
-    ...(ix === null && { freeAfterIndex: gateway.view.get(Kind.kv, key)?.stamp ?? 0 }),
+    ...(ix === null && { freeAfterIndex: storedBefore(key, stamp) }),
   });
 
   serve(gateway, calls.foreignWrite, (write) => {
-    if (rules.isWatched(write.key, write.index) && !unexplained.has(nameOf(write))) lookAt(write);
+    const { key, index, freeAfterIndex } = write;
+    if (!rules.isWatched(key, index)) return {};
+    // The sender may be behind the copier.
+    lookAt(
+      freeAfterIndex === undefined
+        ? write
+        : { ...write, freeAfterIndex: Math.max(freeAfterIndex, storedBefore(key, index)) },
+    );
     return {};
   });
 
-  const lookAt = (write: SeenWrite, isAdopted = false): void => {
+  const lookAt = (write: OpenWrite, isAdopted = false): void => {
     const nowMs = gateway.clock.monoMs();
     const name = nameOf(write);
+    if (unexplained.has(name)) return;
     noteCopied(name);
     if (unexplained.size >= unexplainedMax) countNotLookedAt();
     else unexplained.set(name, { ...write, isAdopted, sinceMs: nowMs, dueMs: nowMs + graceMs });
@@ -255,9 +267,11 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       fresh,
       // This gateway's own writes are not stored as open: they need no explanation, and after a restart it would not recognise
       // them.
-      [...unexplained.values()].filter(
-        ({ key, index }) => own?.latest(key, index)?.index !== index && own?.mayBeOwn(key, index) !== true,
-      ),
+      [...unexplained.values()].filter((write) => {
+        const latest = own?.latest(write.key, write.index);
+        const isOwn = latest !== undefined && (latest.index === write.index || isEndOfLock(latest, write));
+        return !isOwn && own?.mayBeOwn(write.key, write.index) !== true;
+      }),
     );
     found = found.slice(fresh.length);
   };

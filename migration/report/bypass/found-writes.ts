@@ -78,7 +78,12 @@ export class FoundWrites {
     const stored = this.#all().find((each) => each.nodeId === nodeId);
     const now = {
       found: boundedByKey([...this.#recent(stored?.found ?? []), ...found]),
-      open: bounded(open).map(({ key, index, deleted }) => ({ key, index, deleted })),
+      open: bounded(open).map(({ key, index, deleted, freeAfterIndex }) => ({
+        key,
+        index,
+        deleted,
+        ...(freeAfterIndex !== undefined && { freeAfterIndex }),
+      })),
     };
     const before = { found: stored?.found ?? [], open: stored?.open ?? [] };
     if (JSON.stringify(now) === JSON.stringify(before)) return;

@@ -194,6 +194,7 @@ test.each([
   ['frees the key, is no', { ends: 'release', stored: 10 }, []],
   ['deletes the key, is no', { ends: 'delete', stored: 10 }, []],
   ['frees a new key, is no', { ends: 'release', stored: 0 }, []],
+  ['is read for the second time, is no', { ends: 'release', stored: 30 }, []],
   ['was copied already, does not hide a later', { ends: 'release', stored: 21 }, ['+app/k']],
   ['has not come, does not hide a', { ends: 'never', stored: 10 }, ['+app/k']],
 ] as const)(
@@ -400,6 +401,31 @@ test('a gateway knows its latest write of a key at each index', () => {
     { index: 9, deleted: true },
   ]);
   expect([own.latest('t/x', 20)?.deleted, own.latest('t/again', 20)?.deleted]).toEqual([true, false]);
+});
+
+test('a gateway that writes nothing else forgets after some minutes that its last write of a key was a lock', () => {
+  let nowMs = 0;
+  const own = new OwnWrites(() => nowMs);
+  own.note('k', { index: 5, deleted: false, locked: true });
+  expect(own.latest('k', 9)?.locked).toBe(true);
+  nowMs = 180_000;
+  expect(own.latest('k', 9)).toEqual({ index: 5, deleted: false });
+});
+
+test('the next copier does not blame a client for the end of a short lock that was still unexplained', async () => {
+  gateways[1]?.requests.dual?.ownWrites.note('app/k', { index: 20, deleted: false, locked: true });
+  silent = 'b';
+  copier().applying([kvAbsence('app/k', 30)]);
+  await until(() => asked > 6);
+  await copier().stop();
+  away = 'a';
+  silent = undefined;
+  const next = openParts[2]?.({ isHere: true, patienceMs: 100 }) as BypassPart;
+  next.start();
+  expect(next.status().waiting).toBe(1);
+  await until(() => next.status().waiting === 0);
+  expect(next.bypass('').count).toBe(0);
+  await next.stop();
 });
 
 test('a gateway finds its latest write of a key among many, in whichever order it has noted them', () => {
