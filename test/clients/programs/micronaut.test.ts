@@ -53,11 +53,12 @@ describeBuiltBy('mvn', 'Micronaut', (directory) => {
 
   afterAll(() => Promise.all([server.stop(), ...applications.map((shop) => shop.end())]));
 
-  test('does not start in local-reads without the key, as the commands have said', async () => {
-    expect(await migrate('local-reads')).toContain('small_index_prefixes');
+  test('does not start after the cutover without the key, as the commands have said', async () => {
+    expect(await migrate('cutover')).toContain('small_index_prefixes');
     const shop = start();
     expect(await shop.exited()).not.toBe(0);
     expect(shop.stdout).not.toContain('greeting');
+    await migrate('shadow');
     await migrate('passthrough');
   });
 
