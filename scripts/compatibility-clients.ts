@@ -18,7 +18,7 @@ export const clients: readonly (readonly [
   ],
   [
     'Go, `github.com/hashicorp/consul/api`',
-    '1.34.5',
+    '1.35.0',
     'run',
     "its own tests, with `grapevine` as `consul`: 189 of `api` and 22 of `api/watch`. The others need a mesh, peering, Raft, Go's profiles or files of Consul's repository",
     '',

@@ -12,6 +12,7 @@ const outOfScope = {
   'a service mesh':
     'ConfigEntries|ConfigEntry_|ConnectIntention|ConnectCAConfig|ConnectCALeaf|ConnectCARoots_list|ConnectAuthorize|' +
     'ConnectRootsWatch|ConnectLeafWatch|DiscoveryChain|GatewayServices|HealthIngress|SidecarService|VirtualIP',
+  "the mesh's inference gateway, which Consul 1.21.4 does not have": 'API_OperatorUsage',
   'cluster peering': 'API_Peering|RawV2ExportedServices',
   'a Raft to change': 'RaftRemovePeer|RaftLeaderTransfer|Autopilot(GetSet|CAS)Configuration',
   "Go's profiles": 'API_Debug',
