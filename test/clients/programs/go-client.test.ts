@@ -12,7 +12,6 @@ const outOfScope = {
   'a service mesh':
     'ConfigEntries|ConfigEntry_|ConnectIntention|ConnectCAConfig|ConnectCALeaf|ConnectCARoots_list|ConnectAuthorize|' +
     'ConnectRootsWatch|ConnectLeafWatch|DiscoveryChain|GatewayServices|HealthIngress|SidecarService|VirtualIP',
-  "the mesh's inference gateway, which Consul 1.21.4 does not have": 'API_OperatorUsage',
   'cluster peering': 'API_Peering|RawV2ExportedServices',
   'a Raft to change': 'RaftRemovePeer|RaftLeaderTransfer|Autopilot(GetSet|CAS)Configuration',
   "Go's profiles": 'API_Debug',
@@ -51,7 +50,7 @@ describeBuiltBy('go', "Consul's Go client", (directory) => {
   };
 
   test.each([
-    ['api', 189],
+    ['api', 190],
     ['watch', 22],
   ])(
     'passes its own tests of the package %s, %i of them',
