@@ -1,27 +1,35 @@
-// A group deletes a large tree, or releases many locks, in several log entries or batches. This keeps readers from seeing a part.
+// An owner deletes a large tree, releases many locks, or restores a snapshot in several log entries. This keeps readers from seeing
+// a part.
 //
-// The group's register names the keys (`GroupValue.unfinished`), and a read of them
-// waits until the last batch is here. In another region it waits only while the group's log keeps arriving, so that a cut
-// stops no reads. In the group's region it is refused once that log has been silent for `rpc_hold_timeout`. A takeover ends both.
+// The owner marks the keys: a group in its register (`GroupValue.unfinished`), and a single gateway in each entry (entry-marks.ts).
+// A read of those keys waits until the last entry is here. In another region it waits only while the owner's log keeps arriving, so
+// that a cut stops no reads. In the owner's region it is refused once that log has been silent for `rpc_hold_timeout`. A takeover
+// ends both.
 
+import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
-import { groupOrigin, joinUnfinished, readGroups, type Unfinished } from '../../src/state/groups.ts';
+import { lateText } from '../../src/node/requests/consistent-reads.ts';
+import { groupOrigin, joinUnfinished, readGroups, type UnfinishedKeys } from '../../src/state/groups.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import { joinMarks, type MarkedKeys } from '../../src/state/kv/entry-marks.ts';
 import { getKv } from '../../src/state/kv/kv.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import type { Unconfirmed } from './fleet-port.ts';
 import { zonesInScope } from './zones-in-scope.ts';
 
-/** A reader in another region waits this long for the next entry of the group's log. */
+/** A reader in another region waits this long for the next entry of the owner's log. */
 const silentMsMax = 2000;
 
 interface Open {
-  readonly unfinished: Unfinished;
-  /** How far the group's log is here without a gap, and since when. */
+  readonly ownerId: string;
+  readonly unfinished: UnfinishedKeys & { readonly endSeq?: number };
+  /** Set for a single gateway's write. */
+  readonly marked?: MarkedKeys;
+  /** How far the owner's log is here without a gap, and when it last grew or brought a mark. */
   head: { readonly seq: number; readonly sinceMs: number };
 }
 
@@ -29,10 +37,10 @@ export class UnfinishedWrites {
   readonly #machine: GatewayMachine;
   readonly #view: ReadView;
   readonly #clock: Clock;
-  /** By the id of the group. */
-  readonly #open = new Map<string, Open>();
+  /** By the owner's log. */
+  readonly #open = new Map<OriginId, Open>();
   #groupsIndex = -1;
-  /** Resolves at the next commit, or when a group may have fallen silent. */
+  /** Resolves at the next commit, or when an owner may have fallen silent. */
   #change: PromiseWithResolvers<void> | undefined;
 
   constructor(machine: GatewayMachine, clock: Clock) {
@@ -47,8 +55,8 @@ export class UnfinishedWrites {
    */
   untilChanged(scopes: readonly ReadScope[]): Promise<void> | undefined {
     if (this.stalled(scopes) !== undefined) return undefined;
-    for (const [id, open] of this.#open) {
-      if (this.#awaitedZone(id, open, scopes) === undefined) continue;
+    for (const [origin, open] of this.#open) {
+      if (this.#awaitedZone(origin, open, scopes) === undefined) continue;
       if (this.#change === undefined) {
         const change = (this.#change = Promise.withResolvers());
         void change.promise.then(this.#clock.after(silentMsMax, () => this.#wake()));
@@ -58,14 +66,15 @@ export class UnfinishedWrites {
     return undefined;
   }
 
-  /** Why a read should stop waiting: the group has lost its majority in the middle of the write, or is out of reach. */
+  /** Why a read should stop waiting: a group has lost its majority in the middle of the write, or the owner is out of reach. */
   stalled(scopes: readonly ReadScope[]): Unconfirmed | undefined {
     this.#readMarks();
-    for (const [id, open] of this.#open) {
+    for (const [origin, open] of this.#open) {
       if (this.#clock.monoMs() - open.head.sinceMs < this.#machine.ownerWaitMs) continue;
-      const zone = this.#awaitedZone(id, open, scopes);
-      if (zone !== undefined)
-        return { kind: 'unconfirmed', zone, owner: this.#machine.ownerName(id) ?? id, reason: noLeaderText };
+      const zone = this.#awaitedZone(origin, open, scopes);
+      if (zone === undefined) continue;
+      const owner = this.#machine.ownerName(open.ownerId) ?? open.ownerId;
+      return { kind: 'unconfirmed', zone, owner, reason: open.marked ? lateText : noLeaderText };
     }
     return undefined;
   }
@@ -73,10 +82,10 @@ export class UnfinishedWrites {
   /** Call this after each commit, when readers see it. */
   committed(): void {
     this.#readMarks();
-    for (const [id, open] of this.#open) {
-      const seq = this.#headOf(id);
-      if (seq > open.head.seq) open.head = { seq, sinceMs: this.#clock.monoMs() };
-      if (seq >= (open.unfinished.endSeq ?? Infinity)) this.#open.delete(id);
+    for (const [origin, open] of this.#open) {
+      const head = this.#headOf(origin);
+      if (head.seq > open.head.seq) open.head = head;
+      if (head.seq >= (open.unfinished.endSeq ?? Infinity)) this.#open.delete(origin);
     }
     this.#wake();
   }
@@ -87,47 +96,57 @@ export class UnfinishedWrites {
   }
 
   #readMarks(): void {
+    const { replica } = this.#machine;
+    for (const [origin, keys] of replica.takeMarkedKeys()) {
+      const marked = joinMarks(keys, this.#open.get(origin)?.marked);
+      const unfinished = { prefixes: [marked.prefix], keys: [], sessions: [], endSeq: marked.endSeq };
+      const ownerId = replica.originLog(origin)?.nodeId ?? '';
+      this.#open.set(origin, { ownerId, unfinished, marked, head: this.#headOf(origin) });
+    }
     const index = this.#view.tableIndex(Kind.group);
-    if (index === this.#groupsIndex) return;
+    if (index !== this.#groupsIndex) this.#readGroups();
     this.#groupsIndex = index;
-    const before = new Map(this.#open);
-    this.#open.clear();
+  }
+
+  #readGroups(): void {
     for (const { id, ballot, heirId, unfinished } of readGroups(this.#view).values()) {
+      const origin = groupOrigin(id);
+      const [before, head] = [this.#open.get(origin), this.#headOf(origin)];
+      this.#open.delete(origin);
       if (unfinished === undefined || heirId !== undefined) continue;
-      const seq = this.#headOf(id);
-      const isOpen = unfinished.endSeq === undefined ? unfinished.ballot === ballot : seq < unfinished.endSeq;
+      const isOpen =
+        unfinished.endSeq === undefined ? unfinished.ballot === ballot : head.seq < unfinished.endSeq;
       if (!isOpen) continue;
       // The mark of the next write may overtake entries of the last one.
-      const hasGap = seq < (this.#view.get(Kind.group, id)?.seq ?? 0);
-      const keys = joinUnfinished([unfinished, (hasGap && before.get(id)?.unfinished) || {}]);
-      this.#open.set(id, {
-        unfinished: { ...unfinished, ...keys },
-        head: { seq, sinceMs: this.#clock.monoMs() },
-      });
+      const hasGap = head.seq < (this.#view.get(Kind.group, id)?.seq ?? 0);
+      const keys = joinUnfinished([unfinished, (hasGap && before?.unfinished) || {}]);
+      this.#open.set(origin, { ownerId: id, unfinished: { ...unfinished, ...keys }, head });
     }
   }
 
-  #headOf(groupId: string): number {
-    return contiguousHead(this.#machine.replica.originLog(groupOrigin(groupId))?.seen ?? []);
+  #headOf(origin: OriginId): Open['head'] {
+    const seen = this.#machine.replica.originLog(origin)?.seen ?? [];
+    return { seq: contiguousHead(seen), sinceMs: this.#clock.monoMs() };
   }
 
-  /** The zone in which a read waits for this write. A group cannot finish a write in a zone that was taken over. */
-  #awaitedZone(groupId: string, open: Open, scopes: readonly ReadScope[]): string | undefined {
-    if (!this.#isAwaited(groupId, open)) return undefined;
+  /** The zone in which a read waits for this write. An owner cannot finish a write in a zone that was taken over. */
+  #awaitedZone(origin: OriginId, open: Open, scopes: readonly ReadScope[]): string | undefined {
+    if (!this.#isAwaited(origin, open)) return undefined;
     return scopes
       .filter((scope) => this.#overlaps(scope, open.unfinished))
       .flatMap((scope) => zonesInScope(this.#machine.replica.zones, scope))
-      .find(({ ownerId }) => ownerId === groupId)?.prefix;
+      .find(({ ownerId }) => ownerId === open.ownerId)?.prefix;
   }
 
-  #isAwaited(groupId: string, { head }: Open): boolean {
+  #isAwaited(origin: OriginId, { ownerId, head }: Open): boolean {
     const { groups, swim } = this.#machine;
-    return (
-      groups.regionOf(groupId) === swim.self.facts.region || this.#clock.monoMs() - head.sinceMs < silentMsMax
-    );
+    if (this.#clock.monoMs() - head.sinceMs < silentMsMax) return true;
+    // A gateway that has lost its disk writes a new log. The rest of the old one may never come.
+    const isEnded = (swim.memberById(ownerId)?.facts.origin ?? origin) !== origin;
+    return !isEnded && groups.regionOf(ownerId) === swim.self.facts.region;
   }
 
-  #overlaps(scope: ReadScope, { prefixes, keys, sessions }: Unfinished): boolean {
+  #overlaps(scope: ReadScope, { prefixes, keys, sessions }: UnfinishedKeys): boolean {
     if (scope.kind === 'key') {
       const { key } = scope;
       const holder = sessions.length > 0 ? getKv(this.#view, key)?.ix : undefined;

@@ -15,7 +15,7 @@ export function classOf({ records }: Pick<LogEntry, 'records'>): '' | 'catalog' 
   let name: ReturnType<typeof classOf> = '';
   for (const record of records) {
     const { kind } = record;
-    if (kind === Kind.kv && !isOfLock(record)) continue;
+    if (kind === Kind.entryMark || (kind === Kind.kv && !isOfLock(record))) continue;
     if (isCatalog(kind) || kind === Kind.copiedService) name ||= 'catalog';
     else if (ofSessions.has(kind)) name = 'sessions';
     else return 'permissions';

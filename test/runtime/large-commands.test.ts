@@ -241,7 +241,7 @@ test('a restore of large values makes log entries of about a megabyte, without g
   await new Promise((resolve) =>
     driven.loop.propose({ ...restore, archive: archived.replica.view }, resolve),
   );
-  const rows = [...store.range(Kind.kv, '', undefined)];
+  const rows = [Kind.kv, Kind.entryMark].flatMap((kind) => [...store.range(kind, '', undefined)]);
   const entries = [...new Set(rows.map(({ seq }) => seq))]
     .toSorted((a, b) => a - b)
     .map((seq) => [seq, rows.filter((row) => row.seq === seq)] as const);

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { must } from '../../src/kernel/assert.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command } from '../../src/state/command.ts';
@@ -7,15 +7,15 @@ import { kvOp, register } from '../node/machine.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { creating, eu, ThreeRegions, us, withhold } from './lib/three-regions.ts';
 
-// The group of eu changes 2,000 keys with one command, which takes it several batches.
+// The owner in eu changes 2,000 keys with one command, which takes several log entries, and at a group several batches.
 
 const count = 2000;
 const session = '00000000-0000-4000-8000-000000000001';
 const other = '00000000-0000-4000-8000-000000000002';
 let world: ThreeRegions;
 
-beforeEach(async () => {
-  world = await ThreeRegions.start([true, false, false]);
+async function start(hasGroup: boolean): Promise<void> {
+  world = await ThreeRegions.start([hasGroup, false, false]);
   const { quiet } = world;
   await quiet.do(world.actor(eu), register('n1'));
   await quiet.do(world.actor(eu), creating(session, 'n1', { ttl: '', behavior: 'delete' }));
@@ -27,7 +27,7 @@ beforeEach(async () => {
     await quiet.do(world.actor(eu), { kind: 'txn', ops });
   }
   await quiet.pass(2000);
-});
+}
 afterEach(() => world.close());
 
 const countOf = (text: string): number => (text === '' ? 0 : (JSON.parse(text) as unknown[]).length);
@@ -72,140 +72,233 @@ const replacement: Command = {
   ops: [kvOp('delete-tree', 'routes/'), kvOp('set', 'routes/new')],
 };
 
-test.each<[string, Command, number]>([
-  ['a transaction that replaces a tree', replacement, 1],
-  ['the deletion of a tree', { kind: 'kv-delete-tree', prefix: 'routes/' }, 0],
-  ['the end of a session', { kind: 'session-destroy', id: session }, 0],
-])('readers in the region see the state before or after %s, and none between', async (_, command, after) => {
-  let isOver = false;
-  const seen = world.of(eu).map((gateway, at) => observe(gateway, at === 1 ? 'stale' : '', () => isOver));
-  await world.quiet.pass(20);
-  await world.quiet.do(world.actor(eu), command);
-  await world.quiet.until(() => seen.every((each) => each.has(after)));
-  isOver = true;
-  expect(seen).toEqual(seen.map(() => new Set([count, after])));
-});
+describe.each([
+  ['a group', true],
+  ['a single gateway', false],
+])('when %s owns the keys', (_owner, hasGroup) => {
+  beforeEach(() => start(hasGroup));
 
-test('so do readers in another region', async () => {
-  let isOver = false;
-  const seen = observe(must(world.of(us)[0]), '', () => isOver);
-  await world.quiet.pass(20);
-  await world.quiet.do(world.actor(eu), replacement);
-  await world.quiet.until(() => seen.has(1));
-  isOver = true;
-  expect(seen).toEqual(new Set([count, 1]));
-});
+  test.each<[string, Command, number]>([
+    ['a transaction that replaces a tree', replacement, 1],
+    ['the deletion of a tree', { kind: 'kv-delete-tree', prefix: 'routes/' }, 0],
+    ['the end of a session', { kind: 'session-destroy', id: session }, 0],
+  ])(
+    'readers in the region see the state before or after %s, and none between',
+    async (_, command, after) => {
+      let isOver = false;
+      const seen = world.of(eu).map((gateway, at) => observe(gateway, at === 1 ? 'stale' : '', () => isOver));
+      await world.quiet.pass(20);
+      await world.quiet.do(world.actor(eu), command);
+      await world.quiet.until(() => seen.every((each) => each.has(after)));
+      isOver = true;
+      expect(seen).toEqual(seen.map(() => new Set([count, after])));
+    },
+  );
 
-test.each<[string, Command]>([
-  ['a tree of 300 keys', { kind: 'kv-delete-tree', prefix: 'few/' }],
-  ['300 keys by a transaction', { kind: 'txn', ops: [kvOp('delete-tree', 'few/')] }],
-  ['the 300 locks of a session', { kind: 'session-destroy', id: other }],
-  [
-    'the 300 locks of a deregistered node',
-    { kind: 'catalog-deregister', node: 'n2', serviceId: '', checkId: '' },
-  ],
-])('a gateway outside the group waits for the last entry of the deletion of %s', async (_, command) => {
-  const { quiet } = world;
-  await quiet.do(world.actor(eu), register('n2'));
-  await quiet.do(world.actor(eu), creating(other, 'n2', { ttl: '', behavior: 'delete' }));
-  for (let from = 100; from < 400; from += 100) {
-    const ops = Array.from({ length: 100 }, (__, n) => ({
-      ...kvOp('lock', `few/${from + n}`),
-      session: other,
-    }));
-    await quiet.do(world.actor(eu), { kind: 'txn', ops });
-  }
-  await quiet.pass(2000);
-  const far = must(world.of(us)[0]);
-  const http = world.httpAt(far);
-  delayEntry(far, 'few/399', 1000);
-  await quiet.do(world.actor(eu), command);
-  await quiet.pass(300);
-  const isPartial = left(far) > count && left(far) < count + 300;
-  const { status } = await quiet.result(http('GET', '/v1/kv/few/?keys'));
-  expect([isPartial, status]).toEqual([true, 404]);
-});
+  test('so do readers in another region', async () => {
+    let isOver = false;
+    const seen = observe(must(world.of(us)[0]), '', () => isOver);
+    await world.quiet.pass(20);
+    await world.quiet.do(world.actor(eu), replacement);
+    await world.quiet.until(() => seen.has(1));
+    isOver = true;
+    expect(seen).toEqual(new Set([count, 1]));
+  });
 
-test.each([0, 200])('it also waits if a second large deletion follows %i ms later', async (afterMs) => {
-  const { quiet } = world;
-  for (const folder of ['few', 'more'])
+  test.each<[string, Command]>([
+    ['a tree of 300 keys', { kind: 'kv-delete-tree', prefix: 'few/' }],
+    ['300 keys by a transaction', { kind: 'txn', ops: [kvOp('delete-tree', 'few/')] }],
+    ['the 300 locks of a session', { kind: 'session-destroy', id: other }],
+    [
+      'the 300 locks of a deregistered node',
+      { kind: 'catalog-deregister', node: 'n2', serviceId: '', checkId: '' },
+    ],
+  ])('another region waits for the last entry of the deletion of %s', async (_, command) => {
+    const { quiet } = world;
+    await quiet.do(world.actor(eu), register('n2'));
+    await quiet.do(world.actor(eu), creating(other, 'n2', { ttl: '', behavior: 'delete' }));
     for (let from = 100; from < 400; from += 100) {
-      const ops = Array.from({ length: 100 }, (__, n) => kvOp('set', `${folder}/${from + n}`));
+      const ops = Array.from({ length: 100 }, (__, n) => ({
+        ...kvOp('lock', `few/${from + n}`),
+        session: other,
+      }));
       await quiet.do(world.actor(eu), { kind: 'txn', ops });
     }
-  await quiet.pass(2000);
-  const far = must(world.of(us)[0]);
-  const http = world.httpAt(far);
-  delayEntry(far, 'few/399', 1000);
-  void quiet.send(world.actor(eu), { kind: 'kv-delete-tree', prefix: 'few/' });
-  if (afterMs > 0) await quiet.pass(afterMs);
-  await quiet.do(world.actor(eu), { kind: 'kv-delete-tree', prefix: 'more/' });
-  await quiet.pass(300);
-  const few = [...far.store.live(Kind.kv)].filter(({ key }) => key.startsWith('few/')).length;
-  const isPartial = few > 0 && few < 300;
-  const { status } = await quiet.result(http('GET', '/v1/kv/few/?keys'));
-  expect([isPartial, status]).toEqual([true, 404]);
+    await quiet.pass(2000);
+    const far = must(world.of(us)[0]);
+    const http = world.httpAt(far);
+    delayEntry(far, 'few/399', 1000);
+    await quiet.do(world.actor(eu), command);
+    await quiet.pass(300);
+    const isPartial = left(far) > count && left(far) < count + 300;
+    const { status } = await quiet.result(http('GET', '/v1/kv/few/?keys'));
+    expect([isPartial, status]).toEqual([true, 404]);
+  });
+
+  test.each([0, 200])('it also waits if a second large deletion follows %i ms later', async (afterMs) => {
+    const { quiet } = world;
+    for (const folder of ['few', 'more'])
+      for (let from = 100; from < 400; from += 100) {
+        const ops = Array.from({ length: 100 }, (__, n) => kvOp('set', `${folder}/${from + n}`));
+        await quiet.do(world.actor(eu), { kind: 'txn', ops });
+      }
+    await quiet.pass(2000);
+    const far = must(world.of(us)[0]);
+    const http = world.httpAt(far);
+    delayEntry(far, 'few/399', 1000);
+    void quiet.send(world.actor(eu), { kind: 'kv-delete-tree', prefix: 'few/' });
+    if (afterMs > 0) await quiet.pass(afterMs);
+    await quiet.do(world.actor(eu), { kind: 'kv-delete-tree', prefix: 'more/' });
+    await quiet.pass(300);
+    const few = [...far.store.live(Kind.kv)].filter(({ key }) => key.startsWith('few/')).length;
+    const isPartial = few > 0 && few < 300;
+    const { status } = await quiet.result(http('GET', '/v1/kv/few/?keys'));
+    expect([isPartial, status]).toEqual([true, 404]);
+  });
+
+  test('other keys do not wait meanwhile, and a part that never arrives stops no read in another region', async () => {
+    const far = must(world.of(us)[0]);
+    const http = world.httpAt(far);
+    withhold([far], 'routes/old999');
+    await world.quiet.do(world.actor(eu), replacement);
+    await world.quiet.pass(100);
+    const served: string[] = [];
+    for (const path of ['routes/?keys', 'other'])
+      void http('GET', `/v1/kv/${path}`).then(() => served.push(path));
+    await world.quiet.until(() => served.length === 2);
+    expect([served, left(far) > 1 && left(far) < count]).toEqual([['other', 'routes/?keys'], true]);
+  });
+
+  test('readers see the keys from before or after a restore, and none between', async () => {
+    const { quiet } = world;
+    const owner = world.actor(eu);
+    const archive = owner.store.restoredTo(owner.store.mark);
+    await quiet.do(owner, replacement);
+    await quiet.pass(2000);
+    let isOver = false;
+    const readers = [...world.of(eu), must(world.of(us)[0])];
+    const seen = readers.map((gateway, at) => observe(gateway, at === 1 ? 'stale' : '', () => isOver));
+    for (const gateway of readers) if (gateway !== owner) delayEntry(gateway, 'routes/old1500', 200);
+    await quiet.pass(20);
+    const ownerId = must(world.owners[eu]);
+    const part = { stage: 'keys', ownerId, zones: [''], owners: world.owners } as const;
+    await quiet.do(owner, { kind: 'restore', archive, ownNode: owner.name, archiveNode: owner.name, part });
+    await quiet.until(() => seen.every((each) => each.has(count)));
+    isOver = true;
+    expect(seen).toEqual(seen.map(() => new Set([1, count])));
+  });
 });
 
-test('a failover in the middle shows no part either', async () => {
-  const leader = world.actor(eu);
-  const standby = must(world.of(eu).find((each) => each !== leader));
-  let isOver = false;
-  const seen = observe(standby, 'stale', () => isOver);
-  await world.quiet.pass(20);
-  void world.quiet.send(leader, replacement);
-  while (left(standby) === count) await world.quiet.pass(1);
-  leader.crash('killed');
-  expect(left(standby)).toBeGreaterThan(1);
-  await world.quiet.until(() => seen.has(1));
-  isOver = true;
-  expect(seen).toEqual(new Set([count, 1]));
+describe('a group', () => {
+  beforeEach(() => start(true));
+
+  test('a failover in the middle shows no part either', async () => {
+    const leader = world.actor(eu);
+    const standby = must(world.of(eu).find((each) => each !== leader));
+    let isOver = false;
+    const seen = observe(standby, 'stale', () => isOver);
+    await world.quiet.pass(20);
+    void world.quiet.send(leader, replacement);
+    while (left(standby) === count) await world.quiet.pass(1);
+    leader.crash('killed');
+    expect(left(standby)).toBeGreaterThan(1);
+    await world.quiet.until(() => seen.has(1));
+    isOver = true;
+    expect(seen).toEqual(new Set([count, 1]));
+  });
+
+  test('a query that waits when the group fails in the middle is refused', async () => {
+    const leader = world.actor(eu);
+    const survivor = must(world.of(eu).find((each) => each !== leader));
+    const http = world.httpAt(survivor);
+    const { headers } = await world.quiet.result(http('GET', '/v1/kv/routes/?keys&stale'));
+    const statuses: number[] = [];
+    const path = `/v1/kv/routes/?keys&stale&wait=20s&index=${headers['x-consul-index']}`;
+    void http('GET', path).then(({ status }) => statuses.push(status));
+    await world.quiet.pass(20);
+    void world.quiet.send(leader, replacement);
+    while (left(survivor) === count) await world.quiet.pass(1);
+    for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
+    await world.quiet.pass(22_000);
+    expect(statuses).toEqual([500]);
+  });
+
+  test('if the group fails in the middle, reads of its keys are refused, and served again after a takeover', async () => {
+    const leader = world.actor(eu);
+    const survivor = must(world.of(eu).find((each) => each !== leader));
+    const http = world.httpAt(survivor);
+    const statuses: number[] = [];
+    const read = async (): Promise<void> => {
+      void http('GET', '/v1/kv/routes/?keys&stale').then(({ status }) => statuses.push(status));
+      await world.quiet.pass(15_000);
+    };
+    void world.quiet.send(leader, replacement);
+    while (left(survivor) === count) await world.quiet.pass(1);
+    for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
+    await read();
+    await world.quiet.do(must(world.of(us)[0]), { kind: 'zone-takeover', prefix: '', reason: 'test' });
+    await world.quiet.pass(2000);
+    await read();
+    expect(statuses).toEqual([500, 200]);
+  });
 });
 
-test('other keys do not wait meanwhile, and a part that never arrives stops no read in another region', async () => {
-  const far = must(world.of(us)[0]);
-  const http = world.httpAt(far);
-  withhold([far], 'routes/old999');
-  await world.quiet.do(world.actor(eu), replacement);
-  await world.quiet.pass(100);
-  const served: string[] = [];
-  for (const path of ['routes/?keys', 'other'])
-    void http('GET', `/v1/kv/${path}`).then(() => served.push(path));
-  await world.quiet.until(() => served.length === 2);
-  expect([served, left(far) > 1 && left(far) < count]).toEqual([['other', 'routes/?keys'], true]);
-});
+describe('a single gateway', () => {
+  beforeEach(() => start(false));
 
-test('a query that waits when the group fails in the middle is refused', async () => {
-  const leader = world.actor(eu);
-  const survivor = must(world.of(eu).find((each) => each !== leader));
-  const http = world.httpAt(survivor);
-  const { headers } = await world.quiet.result(http('GET', '/v1/kv/routes/?keys&stale'));
-  const statuses: number[] = [];
-  const path = `/v1/kv/routes/?keys&stale&wait=20s&index=${headers['x-consul-index']}`;
-  void http('GET', path).then(({ status }) => statuses.push(status));
-  await world.quiet.pass(20);
-  void world.quiet.send(leader, replacement);
-  while (left(survivor) === count) await world.quiet.pass(1);
-  for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
-  await world.quiet.pass(22_000);
-  expect(statuses).toEqual([500]);
-});
+  /** The owner's neighbour gets only a part of the replacement. Returns a function that reads the folder there with `?stale`. */
+  async function leaveHalfDone(): Promise<() => Promise<number>> {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    withhold(world.quiet.fleet.up, 'routes/old999');
+    await world.quiet.do(owner, replacement);
+    await world.quiet.pass(100);
+    owner.crash('killed');
+    const http = world.httpAt(neighbour);
+    return async () => (await world.quiet.result(http('GET', '/v1/kv/routes/?keys&stale'))).status;
+  }
 
-test('if the group fails in the middle, reads of its keys are refused, and served again after a takeover', async () => {
-  const leader = world.actor(eu);
-  const survivor = must(world.of(eu).find((each) => each !== leader));
-  const http = world.httpAt(survivor);
-  const statuses: number[] = [];
-  const read = async (): Promise<void> => {
-    void http('GET', '/v1/kv/routes/?keys&stale').then(({ status }) => statuses.push(status));
-    await world.quiet.pass(15_000);
-  };
-  void world.quiet.send(leader, replacement);
-  while (left(survivor) === count) await world.quiet.pass(1);
-  for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
-  await read();
-  await world.quiet.do(must(world.of(us)[0]), { kind: 'zone-takeover', prefix: '', reason: 'test' });
-  await world.quiet.pass(2000);
-  await read();
-  expect(statuses).toEqual([500, 200]);
+  test.each([
+    ['first', 'old0'],
+    ['last', 'old999'],
+  ])('a neighbour shows no part if the %s entry is late', async (_, key) => {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    let isOver = false;
+    const seen = observe(neighbour, 'stale', () => isOver);
+    delayEntry(neighbour, `routes/${key}`, 300);
+    await world.quiet.pass(20);
+    await world.quiet.do(owner, replacement);
+    await world.quiet.until(() => seen.has(1));
+    isOver = true;
+    expect(seen).toEqual(new Set([count, 1]));
+  });
+
+  test('if it dies before all entries have arrived, reads of those keys are refused, and served again after a takeover', async () => {
+    const read = await leaveHalfDone();
+    const before = await read();
+    await world.quiet.pass(30_000);
+    await world.quiet.do(must(world.of(us)[0]), { kind: 'zone-takeover', prefix: '', reason: 'test' });
+    await world.quiet.pass(2000);
+    expect([before, await read()]).toEqual([500, 200]);
+  });
+
+  test('a neighbour that restarts with a part still refuses those reads', async () => {
+    await leaveHalfDone();
+    const neighbour = must(world.of(eu)[0]);
+    neighbour.crash('killed');
+    world.restart(neighbour);
+    await world.quiet.pass(10_000);
+    const read = world.httpAt(neighbour)('GET', '/v1/kv/routes/?keys&stale');
+    expect((await world.quiet.result(read)).status).toBe(500);
+  });
+
+  test('a transaction of 128 keys stays one log entry, without a mark', async () => {
+    const owner = world.actor(eu);
+    const { replica } = owner.process.machine;
+    const before = replica.headSeq;
+    const ops = Array.from({ length: 128 }, (_, n) => kvOp('set', `few/${n}`));
+    await world.quiet.do(owner, { kind: 'txn', ops });
+    expect([replica.headSeq - before, owner.store.tableIndex(Kind.entryMark)]).toEqual([1, 0]);
+  });
 });

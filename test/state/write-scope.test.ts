@@ -60,7 +60,7 @@ describe('a write scope', () => {
       });
       write(scope, 'b', 200);
       scope.put(Kind.kv, 'b199', new Uint8Array([2]));
-      scope.recordEntrySizes();
+      scope.endLastEntry();
     });
     const sizes = new Map<number, Set<number>>();
     for (const { seq, beside } of store.range(Kind.kv, '', undefined)) {

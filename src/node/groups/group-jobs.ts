@@ -10,21 +10,21 @@ import { restoreLocal, restoreReplicated, type Restore } from '../../state/resto
 import { rowsInPages } from '../../state/scan-rows.ts';
 import type { ReadView } from '../../state/store.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
-import { deletedTrees, haveManyKeys } from '../replica/large-commands.ts';
-import { registersPerEntryMax, type Author } from '../../crdt/log-entry.ts';
+import { deletedTrees, haveManyKeys, keysOfRestore, namedKeys } from '../replica/large-commands.ts';
+import type { Author } from '../../crdt/log-entry.ts';
 
 /**
  * A large command of a group, which is carried out in one part per batch. In a single batch it would stop the heartbeats for
- * longer than the standbys wait. Other writes, and reads of the keys that it deletes, wait until the last part is chosen.
- * Renewals do not wait. Only consistent reads wait for a restore.
+ * longer than the standbys wait. Other writes, and reads of the keys that it changes, wait until the last part is chosen.
+ * Renewals do not wait.
  */
 export interface Job {
   /** Writes the next part. Returns whether it was the last one. */
   next(scope: WriteScope): boolean;
   /** Whether it may change keys that begin with this prefix. */
   changes(prefix: string): boolean;
-  /** The trees that it deletes, and the other keys that it writes. Undefined for a restore. */
-  readonly trees?: { readonly prefixes: readonly string[]; readonly keys: readonly string[] };
+  /** The keys that readers must not see before its end. */
+  readonly hidden: Partial<UnfinishedKeys> | undefined;
   /** The outcome of the command. It is final after the first part, except for a restore. */
   readonly outcome: CommandOutcome;
   /** What a later leader needs to resume the job after the latest part (`resumeJob`). Null if no other server can resume it. */
@@ -50,28 +50,6 @@ export function jobOf(
   if (prefixes.length === 0 || !isAllowed() || !haveManyKeys(view, prefixes)) return undefined;
   if (command.kind !== 'txn') return new TreeDeletion({ prefixes, from: '', kept: [] }, command.author);
   return txnJob(command, prefixes);
-}
-
-/**
- * The keys of a command that may fill several log entries, which a gateway outside the group merges one by one. Undefined if it
- * fits into one.
- */
-export function keysOfSeveralEntries(view: ReadView, command: AuthoredCommand): UnfinishedKeys | undefined {
-  if (command.kind === 'session-destroy') {
-    const isMany = view.keysByIndex(Kind.kv, command.id).length >= registersPerEntryMax;
-    return isMany ? { prefixes: [], keys: [], sessions: [command.id] } : undefined;
-  }
-  const prefixes = deletedTrees(command);
-  if (prefixes.length === 0) return undefined;
-  const keys = command.kind === 'txn' ? namedKeys(command) : [];
-  const others = command.kind === 'txn' ? command.ops.length : 0;
-  return haveManyKeys(view, prefixes, registersPerEntryMax - others)
-    ? { prefixes, keys, sessions: [] }
-    : undefined;
-}
-
-function namedKeys({ ops }: Txn): readonly string[] {
-  return [...new Set(ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : [])))];
 }
 
 /** Resumes a job of an earlier leader. No client waits for its outcome. */
@@ -115,7 +93,7 @@ class TreeDeletion implements Job {
     );
   }
 
-  get trees(): NonNullable<Job['trees']> {
+  get hidden(): Job['hidden'] {
     return { prefixes: this.#whole.prefixes, keys: this.#whole.kept };
   }
 
@@ -156,7 +134,7 @@ function txnJob(txn: AuthoredCommand<Txn>, prefixes: readonly string[]): Job {
     get memo() {
       return rest.memo;
     },
-    trees: rest.trees,
+    hidden: rest.hidden,
     changes: (prefix) => rest.changes(prefix),
     next: (scope) => {
       if (outcome !== undefined) return rest.next(scope);
@@ -206,6 +184,7 @@ function restoreJob(command: Restore, ballot: number): Job {
       return outcome;
     },
     memo: null,
+    hidden: keysOfRestore(command),
     changes: () => true,
     finishLocally: (scope) => outcome.kind === 'restored' && restoreLocal(scope, command),
     next: (scope) => {

@@ -1,8 +1,13 @@
+import { registersPerEntryMax } from '../../crdt/log-entry.ts';
 import { must } from '../../kernel/assert.ts';
 import type { Instant } from '../../kernel/instant.ts';
 import type { Steps } from '../../kernel/steps.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
+import type { UnfinishedKeys } from '../../state/groups.ts';
+import { Kind } from '../../state/kinds.ts';
 import type { ManyKeys } from '../../state/kv/many-keys.ts';
+import type { Txn } from '../../state/kv/txn.ts';
+import type { Restore } from '../../state/restore/restore.ts';
 import { keysBelow, scanKeys } from '../../state/scan-rows.ts';
 import type { ReadView } from '../../state/store.ts';
 import type { Effect, Input, Pool } from '../machine-port.ts';
@@ -105,4 +110,29 @@ export function haveManyKeys(view: ReadView, prefixes: readonly string[], many =
     }
     return false;
   });
+}
+
+/** The keys of a command that may fill several log entries, which other gateways merge one by one. Undefined if it fits into one. */
+export function keysOfSeveralEntries(view: ReadView, command: Command): UnfinishedKeys | undefined {
+  if (command.kind === 'restore') return keysOfRestore(command);
+  if (command.kind === 'session-destroy') {
+    const isMany = view.keysByIndex(Kind.kv, command.id).length >= registersPerEntryMax;
+    return isMany ? { prefixes: [], keys: [], sessions: [command.id] } : undefined;
+  }
+  const prefixes = deletedTrees(command);
+  if (prefixes.length === 0) return undefined;
+  const keys = command.kind === 'txn' ? namedKeys(command) : [];
+  const others = command.kind === 'txn' ? command.ops.length : 0;
+  return haveManyKeys(view, prefixes, registersPerEntryMax - others)
+    ? { prefixes, keys, sessions: [] }
+    : undefined;
+}
+
+/** All keys of the owner, unless this part of a restore has none. */
+export function keysOfRestore({ part }: Restore): UnfinishedKeys | undefined {
+  return part === undefined || part.stage === 'keys' ? { prefixes: [''], keys: [], sessions: [] } : undefined;
+}
+
+export function namedKeys({ ops }: Txn): readonly string[] {
+  return [...new Set(ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : [])))];
 }

@@ -27,6 +27,8 @@ import type { WriteScope } from '../../state/write-scope.ts';
 import type { ReadView, Row, Store } from '../../state/store.ts';
 import { encodeValue, type ZoneValue } from '../../state/values.ts';
 import { decide, decideInSteps, highestOfKeys } from './decide.ts';
+import { keysOfSeveralEntries } from './large-commands.ts';
+import type { MarkedKeys } from '../../state/kv/entry-marks.ts';
 import { GroupWriter } from '../groups/group-writer.ts';
 import type { MergeCounts } from './set-aside-records.ts';
 import { Merging } from './merging.ts';
@@ -143,7 +145,7 @@ export class Replica implements ReplicatedLog {
   /** Carries out a command, or refuses it when this gateway does not own everything that it writes. */
   step(command: Command, now: Instant): Step {
     const core = this.#core;
-    const scope = core.scope(now, highestOfKeys(this.#store, command) + versionSpacing - 1);
+    const scope = this.#scopeOf(command, now);
     const outcome = ownershipRefusal(core, command) ?? decide(core, scope, command);
     core.finish(scope);
     if (core.hasFollowUps) this.#merging.runFollowUps(now);
@@ -160,7 +162,7 @@ export class Replica implements ReplicatedLog {
     const core = this.#core;
     const refusal = ownershipRefusal(core, command);
     if (refusal !== undefined) return { outcome: refusal };
-    const scope = core.scope(now, highestOfKeys(this.#store, command) + versionSpacing - 1);
+    const scope = this.#scopeOf(command, now);
     if (command.kind === 'restore') scope.entryBytesMax = restoredEntryBytesMax;
     const [steps, keys] = [decideInSteps(core, scope, command), new ManyKeys()];
     let step = steps.next();
@@ -168,6 +170,19 @@ export class Replica implements ReplicatedLog {
     core.finish(scope);
     if (core.hasFollowUps) this.#merging.runFollowUps(now);
     return { outcome: step.value, ...(scope.changed && { keys }) };
+  }
+
+  #scopeOf(command: Command, now: Instant): WriteScope {
+    const scope = this.#core.scope(now, highestOfKeys(this.#store, command) + versionSpacing - 1);
+    scope.marksEntries = keysOfSeveralEntries(this.#store, command) !== undefined;
+    return scope;
+  }
+
+  /** By log, the keys of other gateways' large writes of which a part was merged since the last call. */
+  takeMarkedKeys(): readonly (readonly [OriginId, MarkedKeys])[] {
+    const marked = [...this.#core.marked];
+    this.#core.marked.clear();
+    return marked;
   }
 
   /** Runs any writes of this gateway under one stamp. */
