@@ -22,7 +22,7 @@ import { timedWrites } from './write-metrics.ts';
 import { addressesOf } from '../../src/io/host/lookup.ts';
 import { LastRun } from './last-run.ts';
 
-export interface BuildAgentOptions {
+export interface BuildAgentOptions extends Pick<LocalAgentOptions, 'untilInRegion'> {
   /** Returns the current configuration, which a reload may have changed. */
   readonly config: () => AgentConfig;
   readonly gateway: GatewayFacts;
@@ -96,6 +96,7 @@ export function buildAgent(options: BuildAgentOptions): BuiltAgent {
     onCommit,
     config: config(),
     coordinates: !gossip.disableCoordinates,
+    untilInRegion: options.untilInRegion,
     leaving: () => fleet.self('lan').leaving,
     ...options.registrations,
     onBlocked: (what) => blocked[what].add(),

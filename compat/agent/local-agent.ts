@@ -47,6 +47,8 @@ export interface LocalAgentOptions extends PublishingOptions {
   readonly coordinates: boolean;
   /** Whether the gateway is leaving. Its node may then be removed from the catalog. */
   readonly leaving?: () => boolean;
+  /** As `RegionWait.untilOwnLogArrives`. A light agent has none, since its gateway waits. */
+  readonly untilInRegion?: (() => Promise<unknown> | undefined) | undefined;
   /** True for a light agent, which has no service `consul`. */
   readonly isClient?: boolean;
   /** Where alias checks find other nodes. Default: in `view`. */
@@ -535,11 +537,11 @@ export class LocalAgent implements LocalPort {
     catalog: readonly CatalogCommand[],
   ): Promise<AgentOutcome> {
     if (puts.length === 0 && deletes.length === 0 && catalog.length === 0) return Promise.resolve(done);
-    const { log } = this.#options;
+    const { log, untilInRegion } = this.#options;
     return new Promise((resolve) => {
       this.#options.propose({ kind: 'local', puts, deletes, catalog }, (outcome) => {
         if (outcome.kind !== 'refused' && outcome.kind !== 'not-owned') {
-          resolve(done);
+          resolve(untilInRegion?.()?.then(() => done) ?? done);
           return;
         }
         const message = outcome.kind === 'refused' ? outcome.message : notOwnedText(outcome);

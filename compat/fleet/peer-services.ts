@@ -1,6 +1,7 @@
 import * as z from 'zod/mini';
 import type { Effect } from '../../src/node/machine-port.ts';
 import type { CallResult } from '../../src/node/requests/calls.ts';
+import type { LogPosition } from '../../src/node/requests/rpc-messages.ts';
 import type { HostKeys } from '../light/host-keys.ts';
 import type { UserEvent } from '../events/user-event.ts';
 import type { KeyringAnswer, KeyringOperation } from './fleet-port.ts';
@@ -46,6 +47,8 @@ export interface PeerServicesOptions {
   readonly wanRelay?: (body: Uint8Array) => Promise<Uint8Array> | undefined;
   /** As `Revocations.serve`. */
   readonly revocations?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
+  /** As `GossipFleet.untilHas`. */
+  readonly untilHas?: (position: LogPosition, from: string) => Promise<boolean> | undefined;
   /** Responds to a server that asks for a key to the secrets of access control lists. */
   readonly sealingKey?: (body: Uint8Array, from: string) => Promise<Uint8Array> | undefined;
 }
@@ -79,6 +82,8 @@ const grantForm = z.object({
 });
 export type GrantName = Readonly<z.infer<typeof grantForm>>;
 export type SeenLogs = NonNullable<GrantName['logs']>;
+
+const positionForm = z.object({ origin: text(64), seq: z.int() });
 
 const hasLogsForm = z.object({ hasLogs: z.boolean() });
 
@@ -165,6 +170,11 @@ export class PeerServices {
           (pool === 'lan' ? this.#options.revocations?.(body, from) : undefined) ??
           Promise.reject(new Error('it is starting'))
         );
+      case 'log-position': {
+        const position = positionForm.parse(unpack(body)) as LogPosition;
+        if (pool === 'lan' && (await this.#options.untilHas?.(position, from))) return pack({});
+        throw new Error('it lacks entries of the log');
+      }
       case 'zone': {
         const grant = pool === 'lan' ? grantForm.parse(unpack(body)) : undefined;
         if (grant?.logs !== undefined)
@@ -202,6 +212,10 @@ export function packKeyringOperation(order: KeyringOperation): Uint8Array {
 
 export function packGrant({ prefix, term, logs }: GrantName): Uint8Array {
   return pack({ prefix, term, logs });
+}
+
+export function packPosition({ origin, seq }: LogPosition): Uint8Array {
+  return pack({ origin, seq });
 }
 
 export function packRenewal(id: string): Uint8Array {

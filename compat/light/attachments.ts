@@ -58,6 +58,8 @@ import { changedState, withKeptOutputs } from './received-state.ts';
 export interface AttachmentsOptions {
   readonly view: RowView;
   readonly propose: Propose;
+  /** As `RegionWait.untilOwnLogArrives`. */
+  readonly untilInRegion: () => Promise<unknown> | undefined;
   /** Whether this gateway logged a row. */
   readonly isOwn: (row: Row) => boolean;
   readonly resolve: Resolve;
@@ -494,6 +496,7 @@ export class Attachments {
     attachment.entries = admitted.entries;
     if (refusal === undefined) attachment.tokenProblem = undefined;
     await this.#publish(attachment, retagged);
+    await this.#options.untilInRegion();
     return admitted;
   }
 

@@ -56,6 +56,7 @@ export type Services = Pick<
   | 'restore'
   | 'incident'
   | 'revocations'
+  | 'untilHas'
   | 'hostKeys'
 >;
 
@@ -90,6 +91,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     // It waits for the start to end: "not found" would make the client give up its locks.
     renewSession: (id) => late?.renewSession(id) ?? served.then((all) => all.renewSession(id)),
     revocations: (body, from) => late?.revocations?.(body, from),
+    untilHas: (position, from) => late?.untilHas?.(position, from),
     hostKeys: () => late?.hostKeys?.(),
     sealingKey: (body, from) => late?.sealingKey?.(body, from),
     share: (body, pool) => late?.share?.(body, pool) ?? Promise.reject(new Error('not ready yet')),

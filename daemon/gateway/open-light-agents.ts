@@ -50,6 +50,7 @@ export function openLightAgents(parts: LightAgentParts): LightAgents {
   const agents = new LightAgents({
     view,
     propose: agent.propose,
+    untilInRegion: () => fleet.regionWait.untilOwnLogArrives(),
     onCommit,
     scheduler,
     searchNames: async (question, caller) => {

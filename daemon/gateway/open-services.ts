@@ -236,6 +236,7 @@ function openAgent(core: Core, links: ServiceLinks, live: LiveQueries, acl: () =
     control: { leave: links.leave, leaveProblem: fleet.leaveProblem, reload: links.reload },
     wallMs: Date.now,
     fleet: fleet.port,
+    untilInRegion: () => fleet.port.regionWait.untilOwnLogArrives(),
     grapevine: () => ({
       index: replica.highestIndex,
       head_seq: replica.headSeq,

@@ -21,6 +21,7 @@ export function servePeers(fleet: Fleet, services: Services, http: HttpServer): 
     incident: incidents.answer,
     sealingKey: acl.sealingKey,
     revocations: acl.revocations,
+    untilHas: (position, from) => fleet.port.untilHas(position, from),
     hostKeys: () => hostKeys?.keys,
     share: sharing.serve,
     migration: (body, from) => migration.serve(body, from),

@@ -41,9 +41,8 @@ export const pingsHeaderLine = 'x-grapevine-pings: 1\r\n';
 export const hearsRevocations = ({ protocolMax }: { readonly protocolMax: number }): boolean =>
   protocolMax > 7;
 
-/** 0.9 cannot decode the message `forward-cancel` either. */
-export const hearsCancellations = ({ protocolMax }: { readonly protocolMax: number }): boolean =>
-  protocolMax > 7;
+/** Nor can it decode the call `log-position`, or the message `forward-cancel`. */
+export const [hearsLogPositions, hearsCancellations] = [hearsRevocations, hearsRevocations];
 
 const noTimes = { count: 0, sum: 0, max: 0, zero: 0, buckets: [] };
 const noAgreement = { asked: 0, agreed: 0, unknown: 0 };

@@ -69,6 +69,27 @@ describe('a light agent with two gateways', () => {
     ]);
   });
 
+  test("the next default read at each gateway shows a host's or a gateway's change of a service", async () => {
+    const missed: string[] = [];
+    for (const [name, client] of Object.entries({ host, g1, g2: fleet.gateway('g2') })) {
+      const change = async (path: string, expected: number, body?: object): Promise<void> => {
+        await client.put(`/v1/agent/${path}`, JSON.stringify(body));
+        const lists = fleet.gateways.map((each) => each.json<unknown[]>('/v1/health/service/fresh?passing'));
+        if ((await Promise.all(lists)).some(({ length }) => length !== expected))
+          missed.push(`${name}: ${path}`);
+      };
+      for (let round = 0; round < 10; round++) {
+        await change('service/register', 1, { Name: 'fresh', Check: { TTL: '1h', Status: 'passing' } });
+        await change('check/fail/service:fresh', 0);
+        await change('check/pass/service:fresh', 1);
+        await change('service/maintenance/fresh?enable=true', 0);
+        await change('service/maintenance/fresh?enable=false', 1);
+        await change('service/deregister/fresh', 0);
+      }
+    }
+    expect(missed).toEqual([]);
+  });
+
   test('counts all members in Stats.serf_lan, as its gateways do', async () => {
     for (const client of [host, g1]) {
       const { text } = await client.untilAnswer('/v1/agent/self', ({ text: self }) =>

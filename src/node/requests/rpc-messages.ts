@@ -145,7 +145,8 @@ export type CallService =
   | 'restore'
   | 'zone'
   | 'incident'
-  | 'revocations';
+  | 'revocations'
+  | 'log-position';
 
 /** The client of a `Forward` has left. If the command still waits, the owner drops it. It replies in any case. */
 export interface ForwardCancel {
@@ -239,6 +240,7 @@ export const rpcVariants = {
         'zone',
         'incident',
         'revocations',
+        'log-position',
       ),
       body,
     }),

@@ -138,6 +138,7 @@ export class SimGateway implements Host {
       renewSession: () => false,
       receivesZone: (grant) => receivesZone(machine.replica, clock, grant),
       hasLogs: (logs) => onlyCopy.hasLogs(logs),
+      untilHas: (position, from) => port.untilHas(position, from),
     };
     const peers = new PeerServices(services);
     this.#chargeCpu(machine);
@@ -152,7 +153,7 @@ export class SimGateway implements Host {
       onFatal: rethrow,
       onDefect: rethrow,
     });
-    const port = new GossipFleet({
+    const port: GossipFleet = new GossipFleet({
       machine,
       loop,
       services: peers,

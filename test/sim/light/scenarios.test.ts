@@ -475,3 +475,44 @@ test.each([
   }
   expect(world.statusAt(own, silent)).toBe(status);
 });
+
+/** Resolves to the names of the gateways that lack a new service when its registration is acknowledged, and to the time until then. */
+async function registering(
+  world: World,
+  host: SimHost,
+  service: string,
+): Promise<readonly [string[], number]> {
+  const beganMs = world.nowMs;
+  host.services.set(service, 'passing');
+  const acknowledged = must(host.link)
+    .changed()
+    .then((): readonly [string[], number] => [
+      world.fleet.up.filter(({ store }) => !getService(store, host.name, service)).map(({ name }) => name),
+      world.nowMs - beganMs,
+    ]);
+  await world.pass(1000);
+  return acknowledged;
+}
+
+test('a registration is acknowledged when the other gateways of the region show it, also if their disks are slow', async () => {
+  const world = await worldWith(3, 1);
+  const host = must(world.hosts[0]);
+  for (const gateway of world.fleet.up)
+    if (gateway !== host.gateway) world.fleet.slowDown(gateway, 100, 5000);
+  const [lacking] = await registering(world, host, 'db');
+  expect(lacking).toEqual([]);
+});
+
+test('a gateway that is cut off delays one registration, and fails none', async () => {
+  const world = await worldWith(3, 1);
+  const host = must(world.hosts[0]);
+  const cut = must(world.fleet.up.find((gateway) => gateway !== host.gateway));
+  world.fleet.network.cut((a, b) => a === cut || b === cut);
+  const [first, second] = [await registering(world, host, 'db'), await registering(world, host, 'cache')];
+  expect([first[0], second[0], first[1] >= 500, second[1] < 500]).toEqual([
+    [cut.name],
+    [cut.name],
+    true,
+    true,
+  ]);
+});

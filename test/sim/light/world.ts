@@ -125,6 +125,7 @@ export class World {
     const agents = new LightAgents({
       view: store,
       propose: (command, done) => gateway.run === run && loop.propose(command, done),
+      untilInRegion: () => port.regionWait.untilOwnLogArrives(),
       onCommit: (listener) => loop.onCommit(listener),
       scheduler: { run: (_task, steps) => atOnce(steps) },
       searchNames: () => Promise.resolve([]),
