@@ -126,8 +126,10 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   );
 
   const inWindow = (): readonly BypassWrite[] => [...stored.found(), ...found];
-  const recent = (): readonly BypassWrite[] =>
-    inWindow().filter(({ atMs }) => atMs >= gateway.clock.fleetMs() - bypassWindowMs);
+  const recent = (): readonly BypassWrite[] => {
+    const sinceMs = gateway.clock.fleetMs() - bypassWindowMs;
+    return inWindow().filter(({ atMs }) => atMs >= sinceMs);
+  };
   gateway.metrics.gauge('bypass.recent', () => recent().length);
 
   /** The replies of all live gateways. Undefined: a gateway did not respond. */
@@ -177,6 +179,11 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       const told = replies.map((reply) => reply?.[at]);
       const latest = told.reduce((a, b) => ((b?.index ?? 0) > (a?.index ?? 0) ? b : a), undefined);
       const isGateways = latest !== undefined && isResultOf(latest, write);
+      // The first question comes early. Otherwise the gateways' own writes would be stored as open, and sent to all, in each round.
+      if (!isGateways && nowMs - write.sinceMs < graceMs) {
+        write.dueMs = write.sinceMs + graceMs;
+        continue;
+      }
       const isUncertain = isGatewayAway(nowMs) || told.some((one) => one === undefined || one.open);
       if (!isGateways && isUncertain && nowMs - write.sinceMs < patienceMs) {
         write.dueMs = nowMs + graceMs;
@@ -258,7 +265,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     if (unexplained.has(name)) return;
     noteCopied(name);
     if (unexplained.size >= unexplainedMax) countNotLookedAt();
-    else unexplained.set(name, { ...write, isAdopted, sinceMs: nowMs, dueMs: nowMs + graceMs });
+    else unexplained.set(name, { ...write, isAdopted, sinceMs: nowMs, dueMs: nowMs });
   };
 
   const store = async (): Promise<void> => {

@@ -30,6 +30,15 @@ export class FoundWrites {
   readonly #recentMs: number;
   readonly #windowMs: number;
   readonly #shared: SharedValue<readonly BypassFindings[]>;
+  /** Replication asks for the findings whenever it reads a part, so they are decoded and sorted once for each change. */
+  #decoded: { readonly index: number; readonly all: readonly BypassFindings[] } | undefined;
+  #sorted:
+    | {
+        readonly of: readonly BypassFindings[];
+        readonly writes: readonly BypassWrite[];
+        readonly untilMs: number;
+      }
+    | undefined;
 
   /** `recentMs`: for how long every write is remembered. `windowMs`: for how long the last write of each key is. */
   constructor(gateway: GatewayPort, recentMs: number, windowMs: number) {
@@ -54,10 +63,18 @@ export class FoundWrites {
 
   /** What any gateway has found in the last time, the oldest first. */
   found(): readonly BypassWrite[] {
-    const writes = new Map(
-      this.#all().flatMap(({ found }) => this.#recent(found).map((each) => [nameOf(each), each] as const)),
+    const [all, nowMs] = [this.#all(), this.#gateway.clock.fleetMs()];
+    if (this.#sorted?.of === all && nowMs <= this.#sorted.untilMs) return this.#sorted.writes;
+    const byName = new Map(
+      all.flatMap(({ found }) => this.#recent(found).map((each) => [nameOf(each), each] as const)),
     );
-    return [...writes.values()].toSorted((a, b) => a.atMs - b.atMs);
+    const writes = [...byName.values()].toSorted((a, b) => a.atMs - b.atMs);
+    // The next time at which one of them may be forgotten.
+    const untilMs = writes
+      .flatMap(({ atMs }) => [atMs + this.#recentMs, atMs + this.#windowMs])
+      .reduce((next, ms) => (ms >= nowMs ? Math.min(next, ms) : next), Infinity);
+    this.#sorted = { of: all, writes, untilMs };
+    return writes;
   }
 
   /** The writes that were still unexplained when this gateway last stopped, or at a gateway that is now down. */
@@ -100,8 +117,13 @@ export class FoundWrites {
   }
 
   #all(): readonly BypassFindings[] {
-    const rows = this.#gateway.view.range(Kind.sharedValue, keyPrefix, prefixEnd(keyPrefix));
-    return [...rows].flatMap(({ value }) => (value === null ? [] : [decode(value) as BypassFindings]));
+    const { view } = this.#gateway;
+    const index = view.tableIndex(Kind.sharedValue);
+    if (this.#decoded?.index !== index) {
+      const rows = [...view.live(Kind.sharedValue, keyPrefix, prefixEnd(keyPrefix))];
+      this.#decoded = { index, all: rows.map(({ value }) => decode(value as Uint8Array) as BypassFindings) };
+    }
+    return this.#decoded.all;
   }
 
   async #take(told: readonly BypassFindings[]): Promise<void> {

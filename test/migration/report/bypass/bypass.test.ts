@@ -32,6 +32,8 @@ let away: string | undefined;
 let forgetful: string | undefined;
 /** How often gateways were asked whose write it was. */
 let asked = 0;
+/** How often a gateway has sent its findings. */
+let told = 0;
 
 const until = async (holds: () => boolean): Promise<void> => {
   while (!holds()) await new Promise((resolve) => setTimeout(resolve, 2));
@@ -72,6 +74,7 @@ beforeEach(async () => {
           .map((nodeName) => ({ nodeId: nodeName, nodeName, region: '', alive: true })),
       call: (nodeName: string, topic: string, body: unknown) => {
         if (topic === 'bypass-known') asked += 1;
+        if (topic === 'bypass-found') told += 1;
         if (nodeName === silent) return Promise.reject(new Error('it does not answer'));
         return made[names.indexOf(nodeName)]?.gateway.base.call('gateway', topic, body);
       },
@@ -171,6 +174,16 @@ test('finds writes past three gateways, and none of those that the gateways make
   await until(() => parts.every((part) => part.bypass('').count === injected.size));
   expect(gateways[0]?.gateway.counts.get('bypass.writes')).toBe(injected.size);
 }, 30_000);
+
+test("another gateway's writes are explained before the copier stores them and sends them to all", async () => {
+  const [replication, before] = [new Replication(), told];
+  for (let round = 0; round < 5; round += 1) {
+    await write(1, 'PUT', `/v1/kv/app/${round}`, 'ours');
+    replication.look();
+    await until(() => status().waiting === 0);
+  }
+  expect(told).toBe(before);
+});
 
 test('finds a write and a deletion directly at Consul between writes of the same key through the gateways', async () => {
   const replication = new Replication();
