@@ -56,7 +56,7 @@ function parsed(body: Uint8Array): unknown {
 
 function parameters({ query }: ApiRequest): Readonly<Record<string, string>> {
   const names = ['prefix', 'kind', 'gateway', 'samples', 'after', 'limit', 'export'];
-  names.push('since', 'from', 'to', 'evidence', 'settle', 'reveal', 'value');
+  names.push('since', 'from', 'to', 'evidence', 'settle', 'reveal', 'value', 'progress');
   return Object.fromEntries(names.filter((name) => query.has(name)).map((name) => [name, query.get(name)]));
 }
 
