@@ -40,6 +40,13 @@ export const knownDifferences = {
       'A node has the same fields as under `/v1/catalog/nodes`. An answer of 404 has an index, and can be waited on.',
     why: 'The pages of a gateway use them.',
   },
+  'usage-kinds': {
+    area: 'Agent',
+    subject: 'The kinds of mesh services in `/v1/operator/usage`',
+    consul: 'It lacks `inference-gateway`.',
+    gateway: 'It has that kind.',
+    why: "Version 1.35.0 of Consul's Go client expects it.",
+  },
   'index-from-elsewhere': {
     area: 'Blocking queries',
     subject: 'An index that is higher than any that was shown',

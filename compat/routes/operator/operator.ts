@@ -145,6 +145,7 @@ function* countServices(view: Snapshot): Steps<object> {
     'api-gateway': 0,
     'connect-native': 0,
     'connect-proxy': 0,
+    'inference-gateway': 0,
     'ingress-gateway': 0,
     'mesh-gateway': 0,
     'terminating-gateway': 0,

@@ -55,7 +55,10 @@ export const statusOperator: Area = {
         only: ['$.Healthy', '$.FailureTolerance', '$.Leader', '$.Voters'],
         until: '"Healthy":true',
       }),
-      get('/v1/operator/usage', { expect: { status: 200 } }),
+      get('/v1/operator/usage', {
+        expect: { status: 200 },
+        differs: { id: 'usage-kinds', at: ['body $.Usage.dc1.ConnectServiceInstances'] },
+      }),
     ),
     scenario(
       'a snapshot is an archive, and anything else is not restored',
