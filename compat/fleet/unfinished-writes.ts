@@ -5,9 +5,12 @@
 // A read of those keys waits until the last entry is here. In another region it waits only while the owner's log keeps arriving, so
 // that a cut stops no reads. In the owner's region it is refused once that log has been silent for `rpc_hold_timeout`. A takeover
 // ends both.
+//
+// Outside the owning group, the owner may have gone on and given a lock to a successor. The holder must see that, so reads of one
+// key or of a semaphore wait only for a few seconds there.
 
 import type { OriginId } from '../../src/crdt/log-entry.ts';
-import { contiguousHead } from '../../src/crdt/seq-ranges.ts';
+import { contiguousHead, countSeqs, missingRanges, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
 import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
@@ -23,14 +26,17 @@ import { zonesInScope } from './zones-in-scope.ts';
 
 /** A reader in another region waits this long for the next entry of the owner's log. */
 const silentMsMax = 2000;
+/** With the two seconds until a reader is woken, this is well below the default lock-delay. */
+const lockWaitMsMax = 4000;
 
 interface Open {
   readonly ownerId: string;
   readonly unfinished: UnfinishedKeys & { readonly endSeq?: number };
   /** Set for a single gateway's write. */
   readonly marked?: MarkedKeys;
-  /** How far the owner's log is here without a gap, and when it last grew or brought a mark. */
-  head: { readonly seq: number; readonly sinceMs: number };
+  readonly openedMs: number;
+  /** A number that grows with each entry of the write that arrives, and when it last grew or a mark came. */
+  progress: { readonly count: number; readonly sinceMs: number };
 }
 
 export class UnfinishedWrites {
@@ -70,7 +76,7 @@ export class UnfinishedWrites {
   stalled(scopes: readonly ReadScope[]): Unconfirmed | undefined {
     this.#readMarks();
     for (const [origin, open] of this.#open) {
-      if (this.#clock.monoMs() - open.head.sinceMs < this.#machine.ownerWaitMs) continue;
+      if (this.#clock.monoMs() - open.progress.sinceMs < this.#machine.ownerWaitMs) continue;
       const zone = this.#awaitedZone(origin, open, scopes);
       if (zone === undefined) continue;
       const owner = this.#machine.ownerName(open.ownerId) ?? open.ownerId;
@@ -83,9 +89,10 @@ export class UnfinishedWrites {
   committed(): void {
     this.#readMarks();
     for (const [origin, open] of this.#open) {
-      const head = this.#headOf(origin);
-      if (head.seq > open.head.seq) open.head = head;
-      if (head.seq >= (open.unfinished.endSeq ?? Infinity)) this.#open.delete(origin);
+      const progress = this.#progressOf(origin, open.marked);
+      if (progress.count > open.progress.count) open.progress = progress;
+      if (progress.count >= (open.marked ? 0 : (open.unfinished.endSeq ?? Infinity)))
+        this.#open.delete(origin);
     }
     this.#wake();
   }
@@ -98,10 +105,15 @@ export class UnfinishedWrites {
   #readMarks(): void {
     const { replica } = this.#machine;
     for (const [origin, keys] of replica.takeMarkedKeys()) {
-      const marked = joinMarks(keys, this.#open.get(origin)?.marked);
-      const unfinished = { prefixes: [marked.prefix], keys: [], sessions: [], endSeq: marked.endSeq };
-      const ownerId = replica.originLog(origin)?.nodeId ?? '';
-      this.#open.set(origin, { ownerId, unfinished, marked, head: this.#headOf(origin) });
+      const before = this.#open.get(origin);
+      const marked = joinMarks(keys, before?.marked);
+      this.#open.set(origin, {
+        ownerId: replica.originLog(origin)?.nodeId ?? '',
+        unfinished: { prefixes: [marked.prefix], keys: [], sessions: [] },
+        marked,
+        openedMs: before?.openedMs ?? this.#clock.monoMs(),
+        progress: this.#progressOf(origin, marked),
+      });
     }
     const index = this.#view.tableIndex(Kind.group);
     if (index !== this.#groupsIndex) this.#readGroups();
@@ -111,39 +123,58 @@ export class UnfinishedWrites {
   #readGroups(): void {
     for (const { id, ballot, heirId, unfinished } of readGroups(this.#view).values()) {
       const origin = groupOrigin(id);
-      const [before, head] = [this.#open.get(origin), this.#headOf(origin)];
+      const [before, head] = [this.#open.get(origin), contiguousHead(this.#seenOf(origin))];
       this.#open.delete(origin);
       if (unfinished === undefined || heirId !== undefined) continue;
       const isOpen =
-        unfinished.endSeq === undefined ? unfinished.ballot === ballot : head.seq < unfinished.endSeq;
+        unfinished.endSeq === undefined ? unfinished.ballot === ballot : head < unfinished.endSeq;
       if (!isOpen) continue;
       // The mark of the next write may overtake entries of the last one.
-      const hasGap = head.seq < (this.#view.get(Kind.group, id)?.seq ?? 0);
+      const hasGap = head < (this.#view.get(Kind.group, id)?.seq ?? 0);
       const keys = joinUnfinished([unfinished, (hasGap && before?.unfinished) || {}]);
-      this.#open.set(origin, { ownerId: id, unfinished: { ...unfinished, ...keys }, head });
+      this.#open.set(origin, {
+        ownerId: id,
+        unfinished: { ...unfinished, ...keys },
+        openedMs: before?.openedMs ?? this.#clock.monoMs(),
+        progress: this.#progressOf(origin),
+      });
     }
   }
 
-  #headOf(origin: OriginId): Open['head'] {
-    const seen = this.#machine.replica.originLog(origin)?.seen ?? [];
-    return { seq: contiguousHead(seen), sinceMs: this.#clock.monoMs() };
+  #seenOf(origin: OriginId): SeqRanges {
+    return this.#machine.replica.originLog(origin)?.seen ?? [];
+  }
+
+  /** For a group, how far its log is here without a gap. For a single gateway, the missing entries of the write, counted below 0. */
+  #progressOf(origin: OriginId, marked?: MarkedKeys): Open['progress'] {
+    const seen = this.#seenOf(origin);
+    const count = marked ? -countSeqs(missingRanges([marked.seqs], seen)) : contiguousHead(seen);
+    return { count, sinceMs: this.#clock.monoMs() };
   }
 
   /** The zone in which a read waits for this write. An owner cannot finish a write in a zone that was taken over. */
   #awaitedZone(origin: OriginId, open: Open, scopes: readonly ReadScope[]): string | undefined {
     if (!this.#isAwaited(origin, open)) return undefined;
+    const servesLocks =
+      this.#clock.monoMs() - open.openedMs >= lockWaitMsMax && !this.#machine.groups.hasSeat(open.ownerId);
     return scopes
-      .filter((scope) => this.#overlaps(scope, open.unfinished))
+      .filter((scope) => this.#overlaps(scope, open.unfinished) && !(servesLocks && this.#mayBeLock(scope)))
       .flatMap((scope) => zonesInScope(this.#machine.replica.zones, scope))
       .find(({ ownerId }) => ownerId === open.ownerId)?.prefix;
   }
 
-  #isAwaited(origin: OriginId, { ownerId, head }: Open): boolean {
+  #isAwaited(origin: OriginId, { ownerId, progress }: Open): boolean {
     const { groups, swim } = this.#machine;
-    if (this.#clock.monoMs() - head.sinceMs < silentMsMax) return true;
+    if (this.#clock.monoMs() - progress.sinceMs < silentMsMax) return true;
     // A gateway that has lost its disk writes a new log. The rest of the old one may never come.
     const isEnded = (swim.memberById(ownerId)?.facts.origin ?? origin) !== origin;
     return !isEnded && groups.regionOf(ownerId) === swim.self.facts.region;
+  }
+
+  /** Consul's client keeps the holders of a semaphore in the key `.lock` of the folder that it watches. */
+  #mayBeLock(scope: ReadScope): boolean {
+    if (scope.kind !== 'prefix') return true;
+    return ['.lock', '/.lock'].some((name) => this.#view.get(Kind.kv, scope.prefix + name) !== undefined);
   }
 
   #overlaps(scope: ReadScope, { prefixes, keys, sessions }: UnfinishedKeys): boolean {

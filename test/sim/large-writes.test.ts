@@ -293,6 +293,46 @@ describe('a single gateway', () => {
     expect((await world.quiet.result(read)).status).toBe(500);
   });
 
+  test('a neighbour with a slow disk shows no part either', async () => {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    let isOver = false;
+    const seen = observe(neighbour, 'stale', () => isOver);
+    await world.quiet.pass(20);
+    world.quiet.fleet.slowDown(neighbour, 300, 20_000);
+    await world.quiet.do(owner, replacement);
+    await world.quiet.until(() => seen.has(1));
+    isOver = true;
+    expect(seen).toEqual(new Set([count, 1]));
+  });
+
+  test('a write that has arrived whole does not wait for earlier entries', async () => {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    withhold([neighbour], 'unrelated');
+    await world.quiet.do(owner, { kind: 'txn', ops: [kvOp('set', 'unrelated')] });
+    const ops = [kvOp('delete-tree', 'routes/old2'), kvOp('delete-tree', 'routes/old3')];
+    await world.quiet.pass(20);
+    await world.quiet.do(owner, { kind: 'txn', ops });
+    await world.quiet.pass(500);
+    const { text } = await world.quiet.result(world.httpAt(neighbour)('GET', '/v1/kv/routes/?keys&stale'));
+    expect(countOf(text)).toBe(count - 222);
+  });
+
+  test('the holder of a lock sees its loss within the lock-delay, although a part never arrives', async () => {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    const http = world.httpAt(neighbour);
+    const { headers } = await world.quiet.result(http('GET', '/v1/kv/routes/old999?stale'));
+    const statuses: number[] = [];
+    const watch = http('GET', `/v1/kv/routes/old999?stale&wait=60s&index=${headers['x-consul-index']}`);
+    void watch.then(({ status }) => statuses.push(status));
+    withhold([neighbour], 'routes/old1500');
+    await world.quiet.do(owner, { kind: 'session-destroy', id: session });
+    await world.quiet.pass(6500);
+    expect(statuses).toEqual([404]);
+  });
+
   test('a transaction of 128 keys stays one log entry, without a mark', async () => {
     const owner = world.actor(eu);
     const { replica } = owner.process.machine;
