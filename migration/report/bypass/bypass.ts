@@ -98,6 +98,8 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   const startedMs = gateway.clock.monoMs();
   /** When each gateway was last seen alive. A gateway that is restarting cannot be asked, and may have made the write. */
   const lastAliveMs = new Map<string, number>();
+  /** When that was last noted. A gateway with an earlier time is away. */
+  let notedMs = -Infinity;
 
   /** What this gateway wrote before it was started again, as its store says. */
   const ownStored = (key: string, index: number): OwnWrite | undefined => {
@@ -142,7 +144,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   };
 
   const isGatewayAway = (nowMs: number): boolean =>
-    [...lastAliveMs.values()].some((lastMs) => lastMs < nowMs - graceMs && nowMs - lastMs < patienceMs);
+    [...lastAliveMs.values()].some((lastMs) => lastMs < notedMs && nowMs - lastMs < patienceMs);
 
   /** Whether a gateway that was alive when the write was seen has gone since, or has forgotten what it wrote. */
   const isWitnessLost = (
@@ -152,9 +154,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
   ): boolean =>
     !write.isAdopted &&
     (told.some((one) => (one?.runningMs ?? Infinity) < nowMs - write.sinceMs) ||
-      [...lastAliveMs.values()].some(
-        (lastMs) => lastMs < nowMs - graceMs && lastMs >= write.sinceMs - graceMs,
-      ));
+      [...lastAliveMs.values()].some((lastMs) => lastMs < notedMs && lastMs >= write.sinceMs - graceMs));
 
   /** Replication may bring a write long after it was made, so a gateway that went or came back just before may have made it. */
   const mayBeForgotten = (
@@ -167,7 +167,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     return (
       write.isAdopted ||
       told.some((one) => (one?.runningMs ?? Infinity) < recentStartMs) ||
-      [...lastAliveMs.values()].some((lastMs) => lastMs < nowMs - graceMs)
+      [...lastAliveMs.values()].some((lastMs) => lastMs < notedMs)
     );
   };
 
@@ -179,12 +179,13 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       const told = replies.map((reply) => reply?.[at]);
       const latest = told.reduce((a, b) => ((b?.index ?? 0) > (a?.index ?? 0) ? b : a), undefined);
       const isGateways = latest !== undefined && isResultOf(latest, write);
+      const isUncertain = isGatewayAway(nowMs) || told.some((one) => one === undefined || one.open);
       // The first question comes early. Otherwise the gateways' own writes would be stored as open, and sent to all, in each round.
-      if (!isGateways && nowMs - write.sinceMs < graceMs) {
+      const isProved = isGateways && (!isUncertain || (!write.deleted && latest.index === write.index));
+      if (!isProved && nowMs - write.sinceMs < graceMs) {
         write.dueMs = write.sinceMs + graceMs;
         continue;
       }
-      const isUncertain = isGatewayAway(nowMs) || told.some((one) => one === undefined || one.open);
       if (!isGateways && isUncertain && nowMs - write.sinceMs < patienceMs) {
         write.dueMs = nowMs + graceMs;
         continue;
@@ -268,13 +269,15 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
     else unexplained.set(name, { ...write, isAdopted, sinceMs: nowMs, dueMs: nowMs });
   };
 
-  const store = async (): Promise<void> => {
+  /** A write that no gateway has been asked about is left to the next round, if there is one. */
+  const store = async (isLast = false): Promise<void> => {
     const fresh = found;
     await stored.store(
       fresh,
       // This gateway's own writes are not stored as open: they need no explanation, and after a restart it would not recognise
       // them.
       [...unexplained.values()].filter((write) => {
+        if (!isLast && !write.isAdopted && write.dueMs === write.sinceMs) return false;
         const latest = own?.latest(write.key, write.index);
         const isOwn = latest !== undefined && (latest.index === write.index || isEndOfLock(latest, write));
         return !isOwn && own?.mayBeOwn(write.key, write.index) !== true;
@@ -290,6 +293,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
 
   const round = async (signal: AbortSignal): Promise<number> => {
     const nowMs = gateway.clock.monoMs();
+    notedMs = nowMs;
     for (const { nodeId, alive } of gateway.gateways()) if (alive) lastAliveMs.set(nodeId, nowMs);
     for (const [nodeId, lastMs] of lastAliveMs)
       if (nowMs - lastMs >= 2 * patienceMs) lastAliveMs.delete(nodeId);
@@ -343,7 +347,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       stored.stop();
       await Promise.all([task.stop(), rules.stop()]);
       // What was found since the last round must survive the stop.
-      await store();
+      await store(true);
     },
     status: () => ({
       looksAt: rules.names,
