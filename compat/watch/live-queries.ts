@@ -4,6 +4,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import type { Answer, AnswerSteps, Read, StoredBody } from '../wire/http.ts';
 import { KeptPages } from './kept-pages.ts';
 import { Memo, type Query, type Waiter } from './memo.ts';
+import { SmallTrees } from './small-trees.ts';
 
 /** An answer, and forms of its body that are made once for all clients that get it. */
 export interface SharedAnswer {
@@ -47,6 +48,7 @@ const storedShare = 1 / 64;
 /** The reads of the HTTP API, in a `Memo` of their rendered answers. A blocking query is a request that rejects the present one. */
 export class LiveQueries {
   readonly storeBody: MakeAnswer;
+  readonly trees: SmallTrees;
   readonly #view: ReadView;
   readonly #memo: Memo<SharedAnswer>;
   readonly #pages: KeptPages;
@@ -66,6 +68,7 @@ export class LiveQueries {
     this.storeBody = storeBody;
     this.#view = view;
     this.#pages = new KeptPages(pagesBytesMax);
+    this.trees = new SmallTrees(view, scheduler, onDefect);
     this.#memo = new Memo({
       scheduler: wakeScheduler,
       onDefect,
@@ -110,6 +113,7 @@ export class LiveQueries {
   /** Call it after each commit. */
   touch(topics: Iterable<string>): void {
     this.#pages.touch(topics);
+    this.trees.touch(topics);
     this.#memo.touch(topics);
   }
 

@@ -1,3 +1,5 @@
+import type { ScannedRow, Snapshot } from '../../src/state/store.ts';
+
 /** A part of a long list of keys, as it is sent. */
 export interface Page {
   /** It shows the keys from `from` on and before `to`; undefined: all that follow. */
@@ -26,4 +28,10 @@ export interface ListReading {
   /** Keeps a page that shows the state at the start of the reading, unless that has changed. Returns whether it is kept. */
   keep(page: Page): boolean;
   end(): void;
+}
+
+/** Keeps the rows of small trees until a key in them changes. */
+export interface TreeCache {
+  /** The rows below a prefix, tombstones included. Call it in the step in which the snapshot was taken. */
+  rows(snapshot: Snapshot, prefix: string): Iterable<ScannedRow>;
 }

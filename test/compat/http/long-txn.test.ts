@@ -3,7 +3,9 @@ import { callerWith, unrestricted, type Caller } from '../../../compat/acl/acces
 import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
 import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
-import type { Write } from '../../../compat/wire/http.ts';
+import type { AnswerSteps, Write } from '../../../compat/wire/http.ts';
+import { StoreSnapshot } from '../../../src/io/store/snapshot.ts';
+import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { put } from '../../node/machine.ts';
 import { inPieces } from '../../support/pieces.ts';
@@ -53,6 +55,34 @@ test.each(['/v1/txn', '/v1/txn?pretty'])(
     expect(Math.max(...pieces.map((piece) => piece.split('"KV"').length - 1))).toBe(64);
   },
 );
+
+test('a small tree is read from the store once for each change', async () => {
+  const keysOf = async (): Promise<readonly string[]> => {
+    const { Results } = JSON.parse((await send([op('get-tree', 't/199')])).text) as {
+      Results: { KV: { Key: string } }[];
+    };
+    return Results.map(({ KV }) => KV.Key);
+  };
+  const scans = jest.spyOn(StoreSnapshot.prototype, 'scan');
+  const before = [await keysOf(), await keysOf()];
+  await send([op('set', 'other')]);
+  await keysOf();
+  expect([before[0]?.length, before[1], scans.mock.calls.length]).toEqual([11, before[0], 1]);
+  await send([op('set', 't/199x'), op('delete', 't/1990')]);
+  expect(await keysOf()).toEqual([...must(before[0]).filter((key) => key !== 't/1990'), 't/199x']);
+  await send([op('delete-tree', 't/')]);
+  expect(await keysOf()).toEqual([]);
+  scans.mockRestore();
+});
+
+test('a tree that changes while it is read is not kept', async () => {
+  const write = writeOf('/v1/txn', [op('get-tree', 't/'), op('get-tree', 't/1999')]);
+  const steps = write.evaluate?.(undefined, fixture.live.trees) as AnswerSteps;
+  steps.next();
+  await send([op('delete', 't/1999')]);
+  inPieces(steps, () => undefined);
+  expect((await send([op('get-tree', 't/1999')])).text).toContain('"Results":[]');
+});
 
 test('a client gets the long answer with the headers of a read, and no command is made for it', async () => {
   const propose = jest.spyOn(fixture.loop, 'propose');
