@@ -23,7 +23,7 @@ export function registerCompletion(program: Command): void {
   });
 }
 
-/** Each hands the line to the program in $COMP_LINE, as bash's `complete -C` does, and takes one candidate a line. */
+/** Each shell's script passes the line to the program in $COMP_LINE, as bash's `complete -C` does, and takes one candidate a line. */
 const scripts: Readonly<Record<string, (name: string) => string>> = {
   bash: (name) => `complete -o default -C ${name} ${name}`,
   zsh: (name) =>
@@ -66,7 +66,7 @@ async function candidates(
     if (next === undefined) break;
     command = next;
   }
-  // With a dash or two, as it was begun.
+  // A flag is completed with one dash or two, as the user began it.
   const dashes = last.startsWith('--') ? '--' : '-';
   if (last.startsWith('-')) return command.options.map((option) => `${dashes}${option.name()}`).toSorted();
   return command.commands.map((each) => each.name()).toSorted();

@@ -24,7 +24,7 @@ export interface ClientRequestsParts {
   readonly events?: ConsulEvents | undefined;
 }
 
-/** The part of a migration that answers clients. Without `migration.source` it refuses what Consul would answer. */
+/** The part of a migration that serves clients. Without `migration.source` it refuses what Consul would serve. */
 export class ClientRequests implements MigrationPart {
   readonly interceptor: PhaseInterceptor;
   readonly acls: AclRequests;

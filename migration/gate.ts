@@ -58,9 +58,9 @@ export interface Gate {
   readonly waitMs?: number;
   /** It is not green, but nothing is wrong: it only needs time, or `migrate run` satisfies it by itself. */
   readonly isWaiting?: true;
-  /** Of `report-window`: the `-evidence` by which the report's gates were judged. If omitted: none. */
+  /** For the gate `report-window`: the `-evidence` by which the report's gates were judged. If omitted: none. */
   readonly evidence?: string;
-  /** Of `acl-verdicts`: the accessor ids of the tokens that were not checked. */
+  /** For the gate `acl-verdicts`: the accessor ids of the tokens that were not checked. */
   readonly unchecked?: readonly string[];
 }
 

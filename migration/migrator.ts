@@ -86,7 +86,7 @@ import { LocalConsul } from './hosts/local-consul.ts';
 
 /** The migration of one gateway. */
 export interface Migrator {
-  /** Says of each HTTP request which side answers it. */
+  /** Says of each HTTP request which side serves it. */
   readonly interceptor: Interceptor;
   readonly port: MigrationPort;
   /** What Consul's ACLs allow the callers of this gateway. */
@@ -110,7 +110,7 @@ export interface Migrator {
   stop(): Promise<void>;
 }
 
-/** Parts by their names in the status. Those that programs read have a typed status. */
+/** Parts by their names in the status. Parts that programs read have a typed status. */
 type NamedParts = Readonly<Record<string, MigrationPart>> & {
   readonly [Name in keyof PartsStatus]?: MigrationPart<PartsStatus[Name]>;
 };
@@ -119,7 +119,7 @@ type NamedParts = Readonly<Record<string, MigrationPart>> & {
 export interface MigratorHost extends ShadowOptions {
   /** The version of this program. */
   readonly version: string;
-  /** The migration is loaded while the gateway already answers clients. If omitted: while the gateway starts. */
+  /** The migration is loaded while the gateway already serves clients. If omitted: while the gateway starts. */
   readonly isLate?: boolean;
   /** Gets Consul's user events. If omitted: nothing does. */
   readonly events?: EventLog | undefined;
@@ -361,7 +361,7 @@ export function openMigrator(
       refreshPhases();
       copier.choose();
       peers.start();
-      // The owner of the root zone writes the first rules of a fleet with `migration.source`: they are on their way here.
+      // The owner of the root zone writes the first rules of a fleet with `migration.source`: they are on their way to this gateway.
       const awaitsRules = (): boolean => hasSource && phases.rules.length === 0 && !provisional.hasOwnData;
       stops.push(
         learnPhases(gateway, phases, peers, { hasSource, awaitsRules, isLate: host.isLate === true }),

@@ -12,7 +12,7 @@ const flag = (option: Option, key: string): AgentFlag => ({ option, key });
 
 /**
  * The flags of `consul agent` (1.8.7, and those that later versions added) under the headings of `--help`. Those of
- * the last group are accepted, and named in the log, because they mean nothing here.
+ * the last group are accepted, and named in the log, because they mean nothing to Grapevine.
  */
 const groups: readonly (readonly [heading: string, flags: readonly AgentFlag[]])[] = [
   [

@@ -30,7 +30,7 @@ export interface CommandSpec<Flags> {
   /** After the flags, as the help shows them: `KEY [DATA]`. */
   readonly operands?: string;
   readonly flags?: readonly Option[];
-  /** Whose answer it wants: one agent's, a datacenter's, or nobody's. */
+  /** Whom the command sends its requests to: one agent, a datacenter, or nobody. */
   readonly asks: 'agent' | 'datacenter' | 'nobody';
   /** Take flags after operands too. */
   readonly flagsAnywhere?: boolean;
@@ -85,7 +85,7 @@ async function runCommand<Flags extends object>(
   flags: Flags & ApiFlags & { format: Format },
 ): Promise<number> {
   try {
-    // Who asks nobody starts without all that HTTP needs.
+    // A command that sends no request starts without loading the HTTP client.
     const openApi = spec.asks === 'nobody' ? undefined : (await import('../../compat/client/api.ts')).openApi;
     const printed = await spec.run({
       flags,
@@ -104,7 +104,7 @@ async function runCommand<Flags extends object>(
     }
     if (typeof printed === 'number') return printed;
     const text = flags.format === 'json' ? await asJson(printed.json) : printed.text;
-    // A pipe gets names and values unchanged, as from Consul's commands: scripts pass them on.
+    // A pipe gets names and values unchanged, as from Consul's commands: scripts use them as input.
     if (text !== undefined && process.stdout.isTTY)
       console.log(terminalText(Buffer.from(text).toString().replaceAll('\r\n', '\n')));
     else if (typeof text === 'string') console.log(text);

@@ -101,7 +101,7 @@ async function untilCopied(trial: Trial, { signal, clock, progress }: Host): Pro
   }
 }
 
-// oxlint-disable-next-line no-unnecessary-type-parameters -- the gateway is trusted to answer in this form
+// oxlint-disable-next-line no-unnecessary-type-parameters -- the gateway is trusted to respond in this form
 async function ask<T>(
   trial: Trial,
   what: MigrationQuestion,

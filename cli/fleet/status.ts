@@ -53,7 +53,7 @@ Exit codes: 0 all is well; 1 the gateway could not be asked; 3 something needs a
     });
 }
 
-/** Not well, though everything asked was answered. */
+/** Not well, though every request got a response. */
 const attentionExitCode = 3;
 
 async function once(flags: StatusFlags): Promise<number> {

@@ -101,7 +101,10 @@ async function containerTls(): Promise<AgentConfig['migration'] | undefined> {
   return recorded && (await loadServerFiles({ ...recorded, devMode: false })).gateway.migration;
 }
 
-/** The gateway's address of Consul may name another server from here, and the command sends a management token. So it is only printed. */
+/**
+ * The gateway's address of Consul may name another server from the machine that runs this command, and the command sends a management
+ * token. So it is only printed.
+ */
 function withoutFromText({ gateways }: StatusBody): string {
   const refusal = 'Consul has ACLs, which must be imported: name one of its servers with -from';
   const { name, status } = gateways.find((each) => each.status?.parts?.dual?.source?.address) ?? {};

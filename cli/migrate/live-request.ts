@@ -8,8 +8,8 @@ const base = '/v1/grapevine/migration';
 /** Exit code of a request that could not be carried out as things are: red gates, a step called off, a difference. */
 const notDone = 1;
 
-/** Asks a gateway and prints what it answers. `failed`: begins the line about a failure. Returns the exit code. */
-// oxlint-disable-next-line no-unnecessary-type-parameters -- the gateway is trusted to answer in this form
+/** Asks a gateway and prints its response. `failed`: begins the line about a failure. Returns the exit code. */
+// oxlint-disable-next-line no-unnecessary-type-parameters -- the gateway is trusted to respond in this form
 export function showAnswer<T>(
   flags: MigrateFlags,
   failed: string,
@@ -23,7 +23,7 @@ export function showAnswer<T>(
   });
 }
 
-/** As `showAnswer`, for a command that changes the migration. `isDone`: whether the answer says that it was carried out. */
+/** As `showAnswer`, for a command that changes the migration. `isDone`: whether the response says that it was carried out. */
 export async function sendCommand<T>(
   flags: MigrateFlags,
   failed: string,

@@ -6,14 +6,14 @@ const roundMsMin = 100;
 export interface CatchUpOptions {
   /** Resolves once this replica has all that the live gateways had logged, or with the reason why that is not known. */
   readonly confirm: () => Promise<Confirmation>;
-  /** There is no other gateway: nothing can be missing here. */
+  /** There is no other gateway: nothing can be missing at this one. */
   readonly isAlone: () => boolean;
   readonly monoMs: () => number;
   readonly sleep: (ms: number) => Promise<void>;
 }
 
 /**
- * Tells whether what is missing here does not exist or has not arrived. Everybody who asks until a round begins shares it, so
+ * Tells whether what is missing at this gateway does not exist or has not arrived. Everybody who asks until a round begins shares it, so
  * the other gateways are asked at a bounded rate.
  */
 export class CatchUp {
@@ -29,7 +29,7 @@ export class CatchUp {
     return this.#options.isAlone();
   }
 
-  /** Resolves with undefined once all is here that was logged anywhere before the call, or with the reason why not. */
+  /** Resolves with undefined once this gateway has all that was logged anywhere before the call, or with the reason why not. */
   round(): Promise<string | undefined> {
     this.#next ??= this.#round();
     return this.#next;
@@ -40,7 +40,7 @@ export class CatchUp {
     const waitMs = this.#startedMs + roundMsMin - monoMs();
     // Also without a wait the round begins later than this call, so that `#next` is set by then.
     await (waitMs > 0 ? sleep(waitMs) : undefined);
-    // Who comes from now on may miss something that this round does not ask for.
+    // A caller that comes from now on may miss something that this round does not ask for.
     this.#next = undefined;
     this.#startedMs = monoMs();
     const answer = await confirm();

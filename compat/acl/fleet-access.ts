@@ -53,7 +53,7 @@ const incomplete: Resolution = { kind: 'unavailable', message: incompleteText };
 
 /**
  * What the fleet's own ACLs allow a token, by this gateway's replica of them: so a gateway that is cut off goes on. What is
- * missing here may exist elsewhere: before a token is refused, or a policy skipped, this replica catches up with the others.
+ * missing at this gateway may exist elsewhere: before a token is refused, or a policy skipped, this replica catches up with the others.
  * If that fails, the token is `unavailable`. As at Consul's servers, which store the tokens too, `acl.down_policy` does not apply.
  */
 export class FleetAccess implements AccessControl {
@@ -88,7 +88,7 @@ export class FleetAccess implements AccessControl {
     return this.#warnings;
   }
 
-  /** To be called once this replica has received all ACLs that there were when it started; until then nobody is answered. */
+  /** To be called once this replica has received all ACLs that there were when it started; until then no client is served. */
   becameComplete(): void {
     this.#isComplete = true;
   }
@@ -133,7 +133,7 @@ export class FleetAccess implements AccessControl {
       return existing.expiresMs !== 0 && existing.expiresMs <= fleetMs() ? notFound : existing.resolution;
     return (
       this.#look(secret, catchUp.isAlone) ??
-      // Where not all answer, what was missing may still have come from those that do.
+      // Where not all gateways respond, what was missing may still have come from those that do.
       catchUp
         .round()
         .then(
@@ -143,7 +143,7 @@ export class FleetAccess implements AccessControl {
     );
   }
 
-  /** Undefined: something is missing here that may exist. `isWhole`: what is missing here does not exist. */
+  /** Undefined: something is missing at this gateway that may exist. `isWhole`: what is missing does not exist. */
   #look(secret: string, isWhole: boolean): Resolution | undefined {
     const { view, fleetMs } = this.#options;
     const token =
@@ -192,7 +192,7 @@ export class FleetAccess implements AccessControl {
     return resolution;
   }
 
-  /** Whether something was never here, rather than deleted. */
+  /** Whether something never reached this gateway, rather than deleted. */
   #mayExist(table: AclTable, id: string): boolean {
     return this.#options.view.get(Kind.acl, aclKey(table, id)) === undefined;
   }

@@ -248,7 +248,7 @@ export function openAcl(parts: AclParts): Acl {
       );
   };
   const expire = async (): Promise<void> => {
-    // During an import, a token may be here before its auth method.
+    // During an import, a token may arrive before its auth method.
     const over =
       isOn && rootLeaderId(fleet) === gateway.nodeId
         ? await scheduler.run('looking for expired tokens', tokensOver(store, fleet.clock.fleetMs()))
@@ -294,7 +294,7 @@ export function openAcl(parts: AclParts): Acl {
   };
 }
 
-/** Where the ACLs are a copy, what is missing here may exist at their home: catching up includes one comparison with it. */
+/** Where the ACLs are a copy, what is missing in this datacenter may exist at their home: catching up includes one comparison with it. */
 function catchUpWithHome(
   { fleet, store, home }: AclParts,
   here: CatchUp,
@@ -328,7 +328,7 @@ async function openLoginMethods({ store, fleet }: AclParts): ReturnType<AclPort[
   return new LoginMethods(askJson, fleet.clock.fleetMs, (stored) => unseal(store, stored));
 }
 
-/** Whether the fleet's own ACLs are in force, rather than those of a source that it is moved away from. */
+/** Whether the fleet's own ACLs are in force, rather than those of the Consul that is being migrated. */
 function countsHere({ store, config }: AclParts): boolean {
   if (getAcl(store, 'bootstrap', '') !== undefined) return true;
   if (!config.fleetAcl.enabled || config.migration.sources.length > 0) return false;
@@ -350,7 +350,7 @@ function defaultPolicyOf({ store, config: { fleetAcl } }: AclParts): DefaultPoli
   );
 }
 
-/** Resolves if this gateway founds the datacenter after its start: no ACL can be missing then, whoever else answers. */
+/** Resolves if this gateway founds the datacenter after its start: no ACL can be missing then, whoever else responds. */
 function untilFounded({ fleet, loop, store }: AclParts): Promise<undefined> {
   return new Promise((resolve) => {
     if (fleet.isComplete) return;

@@ -16,7 +16,7 @@ export type StandingOf = (registered: Registered) => Standing | Promise<Standing
 
 /**
  * Whether a registration may still be published, by what its token may do now. Consul's agents send their changes with that token,
- * so the catalog keeps what it had when the token lost its right.
+ * so the catalog keeps what it had when the token lost its permission.
  */
 export function standingBy(resolve: (secret: string) => Resolution | Promise<Resolution>): StandingOf {
   return ({ token, resource, name }) => {

@@ -93,7 +93,7 @@ export class Revocations {
     return false;
   }
 
-  /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as they are here. */
+  /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as this gateway has them. */
   note(writerIds: readonly string[]): void {
     const rootId = this.#fleet.zones().find(({ prefix }) => prefix === '')?.ownerId;
     for (const { origin, nodeId, contiguous } of this.#fleet.origins())

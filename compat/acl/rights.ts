@@ -5,7 +5,7 @@ import type { NamedResource, PlainResource } from './rules.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import type { AgentRouteContext } from '../routes/context.ts';
 
-/** Returns the caller for a token. One that could not be resolved gets no permissions, and an error to respond with. */
+/** Returns the caller for a token. A token that could not be resolved gets no permissions, and an error to respond with. */
 export function callerOf(resolution: Resolution): Caller {
   if (resolution.kind === 'caller') return resolution.caller;
   const { kind, message } = resolution;

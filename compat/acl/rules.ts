@@ -27,12 +27,12 @@ export type PlainResource = (typeof plainResources)[number];
 export interface NamedRule {
   readonly resource: NamedResource;
   readonly name: string;
-  /** Of `…_prefix`: the rule is for all names that begin with `name`. */
+  /** Set for `…_prefix`: the rule is for all names that begin with `name`. */
   readonly isPrefix: boolean;
   readonly level: Level;
   /** The level is not written in lower case. As in Consul, every other rule for the same name then takes precedence. */
   readonly yields?: boolean;
-  /** Of a service: permissions on its intentions, where the rule says more than what `level` implies. */
+  /** For a service: permissions on its intentions, where the rule says more than what `level` implies. */
   readonly intentions?: Level;
 }
 
@@ -186,7 +186,7 @@ class Reader {
     return intentions === 'deny' || intentions === more ? { ...rule, intentions } : rule;
   }
 
-  /** The value of a field; '' if it has none. Of several values the last counts, or the strictest in a refused text. */
+  /** The value of a field; '' if it has none. If it has several values, the last counts, or the strictest in a refused text. */
   #text(items: readonly HclItem[], field: string): string {
     const values = items
       .filter((item) => wordOf(item) === field)

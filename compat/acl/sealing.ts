@@ -118,7 +118,7 @@ export class Sealing {
     await propose({ kind: 'acl-seal', secrets });
   }
 
-  /** Responds to the call of another server for a key. @throws where the caller is no server, or the key is not here */
+  /** Responds to the call of another server for a key. @throws where the caller is no server, or this gateway lacks the key */
   async keyFor(body: Uint8Array, from: string): Promise<Uint8Array> {
     const { view, fleet } = this.#options;
     if (!otherServers(fleet).some(({ facts }) => facts.id === from)) throw new Error('only servers get keys');

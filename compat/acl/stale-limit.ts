@@ -47,7 +47,7 @@ export class StaleLimit {
 
   async renew(): Promise<void> {
     const { confirm, monoMs } = this.#options;
-    // The answer may be long on its way, so the time of the question counts.
+    // The response may be long on its way, so the time of the question counts.
     const askedMs = monoMs();
     if ((await confirm()).kind === 'confirmed') this.#confirmedMs = Math.max(this.#confirmedMs, askedMs);
   }

@@ -17,9 +17,9 @@ import {
   type TokenRecord,
 } from './token-record.ts';
 
-/** Where tokens, policies and roles are kept. Each read answers null for what does not exist, and rejects without an answer. */
+/** Where tokens, policies and roles are kept. Each read returns null for what does not exist, and rejects without a response. */
 export interface TokenStore {
-  /** Asks with the secret itself, which needs no right. '': the anonymous token. */
+  /** Asks with the secret itself, which needs no permission. '': the anonymous token. */
   token(secret: string): Promise<TokenRecord | null>;
   policy(id: string): Promise<PolicyRecord | null>;
   role(id: string): Promise<Grants | null>;
@@ -79,7 +79,7 @@ const notFound: Resolution = { kind: 'refused', message: 'ACL not found' };
 
 /**
  * Tells permissions by asking where tokens are kept, as Consul's client agents do: what was learnt counts for its time to live. Where
- * the store does not answer then, the down policy decides: what is kept by it counts for one more time to live. Requests that
+ * the store does not respond then, the down policy decides: what is kept by it counts for one more time to live. Requests that
  * come at once with one token ask once.
  */
 export class TokenCache {
@@ -93,7 +93,7 @@ export class TokenCache {
   /** By the id of the policy, as it was read last. */
   readonly #warnings = new LRUCache<string, PolicyWarning>(lastingLimit);
   readonly #roles: Lasting<Grants | null>;
-  /** The store did not answer the last question in time. Nobody waits for it who has permissions to go on with. */
+  /** The store did not respond to the last request in time. A caller with cached permissions does not wait for it. */
   #isSilent = false;
   #generation = 0;
   /** The latest generation that began with a change of roles or policies. */
@@ -114,7 +114,7 @@ export class TokenCache {
     const existing = this.#tokens.get(keyOf(secret));
     if (existing === undefined || this.#newTokens.has(secret))
       return this.#newTokens.resolve(secret, queueAs);
-    // Expiry counts at once, whether the store answers or not.
+    // Expiry counts at once, whether the store responds or not.
     if (existing.expiresMs !== undefined && existing.expiresMs <= expiryClockMs()) return notFound;
     const isOutdated = existing.generation < this.#generation;
     if (!isOutdated && monoMs() < existing.untilMs) return existing.resolution;
@@ -157,7 +157,7 @@ export class TokenCache {
     return policy;
   }
 
-  /** `isImpatient`: the last result is returned if the store takes too long. Its answer then counts when it comes. */
+  /** `isImpatient`: the last result is returned if the store takes too long. Its response then counts when it comes. */
   #ask(secret: string, isImpatient = false): Promise<Resolution> {
     const under = this.#asked.get(secret);
     if (under !== undefined) return under;
@@ -173,7 +173,7 @@ export class TokenCache {
     return inTime;
   }
 
-  /** Never resolves once the store has answered: its answer counts then. */
+  /** Never resolves once the store has responded: its response counts then. */
   #patience(done: AbortSignal, secret: string): Promise<Resolution> {
     return new Promise((resolve) => {
       void this.#options.sleep(patienceMs, done).then(() => {
@@ -304,7 +304,7 @@ interface Dated<T> {
   readonly untilMs: number;
 }
 
-/** Things by id that are read again when they are too old. One that cannot be read again is kept as it was. */
+/** Things by id that are read again when they are too old. An entry that cannot be read again is kept as it was. */
 class Lasting<T> {
   readonly #read: (id: string) => Promise<T>;
   readonly #ttlMs: number;

@@ -27,7 +27,7 @@ export interface TokenRecord extends Grants {
   readonly roles: readonly string[];
   /** Milliseconds since the epoch; undefined: never. */
   readonly expiresMs: number | undefined;
-  /** Of a token from before policies existed: its own rules, in which `key "a"` stands for all keys that begin so. */
+  /** For a token from before policies existed: its own rules, in which `key "a"` stands for all keys that begin so. */
   readonly legacyRules: string | undefined;
 }
 

@@ -83,7 +83,7 @@ export interface MetricsPort {
 }
 
 export interface HostPort {
-  /** The answer of `/v1/agent/host`. */
+  /** The response of `/v1/agent/host`. */
   describe(): Promise<JsonValue>;
 }
 

@@ -37,7 +37,7 @@ export interface BuildAgentOptions extends Pick<LocalAgentOptions, 'untilInRegio
   readonly wallMs: () => number;
   /** The fleet that this gateway belongs to. */
   readonly fleet: FleetPort;
-  /** Where metrics are sent, beside being read here. */
+  /** Where metrics are sent, beside being read at this agent. */
   readonly metricSink?: MetricSink | undefined;
   /** Further lines for `consul info`. */
   readonly grapevine: SelfOptions['grapevine'];

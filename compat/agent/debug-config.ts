@@ -9,8 +9,8 @@ import { joinHostPort } from '../../src/kernel/host-port.ts';
 const hidden = 'hidden';
 
 /**
- * The effective configuration under the names of Consul's `DebugConfig`: all settings that have an effect here, and
- * those that clients read although the feature does not exist here (`ConnectEnabled`, `GRPCPort`, …). Secrets are
+ * The effective configuration under the names of Consul's `DebugConfig`: all settings that have an effect in Grapevine, and
+ * those that clients read although the feature does not exist in Grapevine (`ConnectEnabled`, `GRPCPort`, …). Secrets are
  * hidden.
  */
 export function debugConfig(

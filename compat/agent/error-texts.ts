@@ -1,4 +1,4 @@
-// Texts that clients match. They are those of Consul 1.21; 1.8 answered 500 or 200 in these cases.
+// Texts that clients match. They are those of Consul 1.21; 1.8 responded with 500 or 200 in these cases.
 
 export function unknownService(id: string): string {
   return `Unknown service ID ${JSON.stringify(id)}. Ensure that the service ID is passed, not the service name.`;

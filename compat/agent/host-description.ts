@@ -6,7 +6,7 @@ import type { HostPort } from './agent-port.ts';
 
 type Facts = Readonly<Record<string, string>>;
 
-/** Describes this machine in the format of Consul. As there, a fact that is unknown has the empty value of its type. */
+/** Describes this machine in the format of Consul. As in Consul, a fact that is unknown has the empty value of its type. */
 export function hostFacts(diskPath: string): HostPort {
   return {
     describe: async () => {

@@ -69,7 +69,7 @@ const done: AgentOutcome = { kind: 'done' };
 
 /**
  * The services and checks of this gateway's own agent. The agent decides about the entries of its node: a change
- * takes effect here at once, and one command stores and publishes it. Every minute the catalog's entries are
+ * takes effect at this agent at once, and one command stores and publishes it. Every minute the catalog's entries are
  * corrected, whoever changed them. What was registered with a token is published as long as that token may write it.
  */
 export class LocalAgent implements LocalPort {
@@ -406,7 +406,7 @@ export class LocalAgent implements LocalPort {
     return row !== undefined && sourceTimelineOf(row) !== undefined;
   }
 
-  /** The commands that put the catalog right, without those that a registration's token may not give (any more). */
+  /** The commands that repair the catalog, without those that a registration's token may not give (any more). */
   #diff(): Promise<readonly CatalogCommand[]> {
     return this.#rights.allowed(() =>
       catalogDiff(this.#options.view, {

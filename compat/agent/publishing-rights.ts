@@ -48,7 +48,7 @@ export class PublishingRights {
         command.service === undefined
           ? this.#state.checks.get(command.checks[0]?.checkId ?? '')
           : this.#state.services.get(command.service.id);
-      // One that came meanwhile was published by whoever registered it.
+      // An entry that came meanwhile was published by whoever registered it.
       return (
         existing === undefined ||
         this.mayPublish(existing, standings.get(describe(existing).join(' ')) ?? 'allowed')

@@ -26,7 +26,7 @@ export type AliasView = {
 /**
  * The status of an alias: the worst among the target's own checks and those of its node. A target without checks is
  * passing, an unknown one is critical. `selfId`: id of the alias. Consul counts an alias among the checks of its own
- * node, so that it can never recover from critical. Here the alias itself and other aliases of the node are ignored.
+ * node, so that it can never recover from critical. Grapevine ignores the alias itself and other aliases of the node.
  */
 export function evaluateAlias(
   selfId: string,

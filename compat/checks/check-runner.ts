@@ -37,7 +37,7 @@ export type CheckUpdate = {
   readonly output: string;
   readonly statusChanged: boolean;
   /**
-   * Whether to write the result to the catalog now. If false, only the agent's own answers show it, and an update
+   * Whether to write the result to the catalog now. If false, only the agent's own responses show it, and an update
    * with the same values and `publish: true` follows later.
    */
   readonly publish: boolean;
@@ -310,7 +310,7 @@ export class CheckRunner {
         this.#beginProbe(running, this.#probes[running.kind], this.#scripts);
         return;
       case undefined:
-        // Registration refuses it. One that was stored earlier shows that it cannot run.
+        // Registration refuses such a check. A check that was stored earlier shows that it cannot run.
         this.#beginProbe(running, unsupported, this.#network);
         return;
     }

@@ -34,7 +34,7 @@ export type CheckDefinition = {
   /** `H2PingUseTLS` was given as false: with TLS is the default. */
   readonly h2pingPlain: boolean;
   readonly osService: string;
-  /** Of a check of type `session` in the catalog: the name of the session that keeps it passing. */
+  /** For a check of type `session` in the catalog: the name of the session that keeps it passing. */
   readonly sessionName: string;
   readonly tlsServerName: string;
   readonly tlsSkipVerify: boolean;
@@ -113,7 +113,7 @@ const idNames: Readonly<Record<CheckForm, readonly string[]>> = {
 };
 
 /**
- * Decodes a check. The error is Go's text; handlers put `Request decode failed: ` before it and answer 400. `null`
+ * Decodes a check. The error is Go's text; handlers put `Request decode failed: ` before it and respond with 400. `null`
  * gives the empty check.
  */
 export function decodeCheckDefinition(value: JsonValue, form: CheckForm): Result<CheckDefinition, string> {

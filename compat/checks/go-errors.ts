@@ -20,7 +20,7 @@ export function goNetworkError(error: unknown, network: 'tcp' | 'udp', dialed: s
   const words = Object.hasOwn(errnoWords, code) ? errnoWords[code] : undefined;
   if (words === undefined) return tlsWords(cause) ?? cause.message;
   if (cause.syscall === 'connect') return `dial ${network} ${address}: connect: ${words}`;
-  // The peer closed the connection before it answered. Go reports an orderly close as EOF.
+  // The peer closed the connection before it responded. Go reports an orderly close as EOF.
   if (code === 'ECONNRESET' && cause.syscall === undefined) return 'EOF';
   const call = cause.syscall === 'write' || cause.syscall === 'send' ? 'write' : 'read';
   return `${call} ${network} ${address}: ${call}: ${words}`;

@@ -3,7 +3,7 @@ import { duplexOf } from '../connections/duplex-of.ts';
 import { Chunks } from '../../src/kernel/chunks.ts';
 
 /**
- * The connection to a checked server, with the heads of its answers as Node's parser takes them: headers that go on in the
+ * The connection to a checked server, with the heads of its responses as Node's parser takes them: headers that go on in the
  * next line are joined, and a length that is given twice is given once. Go's client takes both.
  */
 export function withLenientAnswers(socket: Duplex): Duplex {
@@ -43,7 +43,7 @@ class HeadRepair extends Transform {
     if (end !== null || parts.bytes >= headBytesMax) {
       const head = Buffer.concat(parts.take()).toString('latin1');
       this.push(Buffer.from(end === null ? head : repaired(head), 'latin1'));
-      // The answer itself follows an informational one.
+      // The response itself follows an informational one.
       if (end === null || !/^HTTP\/1\.\d 1/.test(head)) this.#head = undefined;
     }
     return chunk.subarray(cut);

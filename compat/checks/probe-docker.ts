@@ -79,7 +79,7 @@ function askDocker(
     });
     asked.on('error', reject);
     asked.on('response', (response) => {
-      // The answers with ids and codes are short; only the output of a command may be cut.
+      // The responses with ids and codes are short; only the output of a command may be cut.
       const kept = new TailBuffer(Math.max(outputBytesMax, path.endsWith('/start') ? 0 : 64 * 1024));
       response.on('data', (chunk: Buffer) => kept.push(chunk));
       // Docker may reset the connection after all was said.

@@ -8,7 +8,7 @@ import { openSession } from './http2-session.ts';
 import type { Probe } from './probe.ts';
 import { networkTimeoutMs } from './probe-tcp.ts';
 
-/** Passes if the server answers a ping of HTTP/2, over TLS unless the definition says otherwise. */
+/** Passes if the server responds to a ping of HTTP/2, over TLS unless the definition says otherwise. */
 export function h2pingProbe(definition: CheckDefinition): Probe {
   const { h2ping: address, h2pingPlain } = definition;
   return async (outer, agentTls) => {

@@ -8,8 +8,8 @@ import { networkTimeoutMs } from './probe-tcp.ts';
 import { lookup } from '../../src/io/host/lookup.ts';
 
 /**
- * Sends an empty datagram. Passes if there is an answer, or none within the timeout, since UDP servers need not
- * answer. Critical if the port is reported as closed. As in Consul since 1.13.
+ * Sends an empty datagram. Passes if there is a response, or none within the timeout, since UDP servers need not
+ * respond. Critical if the port is reported as closed. As in Consul since 1.13.
  */
 export function udpProbe(definition: CheckDefinition): Probe {
   const address = definition.udp;
@@ -42,7 +42,7 @@ function exchange(
       signal.removeEventListener('abort', succeed);
       resolve(result);
     };
-    // As in Consul, a name that is not resolved in time also counts as no answer.
+    // As in Consul, a name that is not resolved in time also counts as no response.
     const succeed = (): void => finish({ status: 'passing', output: `UDP connect ${address}: Success` });
     const fail = (error: unknown): void =>
       finish({ status: 'critical', output: goNetworkError(error, 'udp', address) });

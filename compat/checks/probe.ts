@@ -40,7 +40,7 @@ export function isAlias(definition: CheckDefinition): boolean {
 }
 
 /**
- * The `Type` in the answers of the agent and health endpoints. If a definition has several probes, Consul shows the
+ * The `Type` in the responses of the agent and health endpoints. If a definition has several probes, Consul shows the
  * first in this order, which may not be the one that it runs.
  */
 export function checkType(definition: CheckDefinition): string {

@@ -3,7 +3,7 @@ import { type CheckDefinition, isEmptyCheck } from './definition.ts';
 import { isAlias, isScript } from './probe.ts';
 import { isCheckStatus } from './thresholds.ts';
 
-/** The answer to a refused registration: status and body, in the words of Consul 1.8.7. */
+/** The response to a refused registration: status and body, in the words of Consul 1.8.7. */
 export type CheckRefusal = { readonly status: 400 | 500; readonly body: string };
 
 export type CheckPolicy = {

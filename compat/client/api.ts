@@ -106,7 +106,7 @@ export class Api {
     return answerMsMax === undefined ? undefined : AbortSignal.timeout(answerMsMax);
   }
 
-  /** Any answer, whatever its status. */
+  /** Any response, whatever its status. */
   async ask(method: string, path: string, request: ApiRequest = {}): Promise<ApiAnswer> {
     const body =
       request.body === undefined || Buffer.isBuffer(request.body)
@@ -119,7 +119,7 @@ export class Api {
     return answer.value;
   }
 
-  /** An answer with status 200 that is long, or does not end by itself. */
+  /** A response with status 200 that is long, or does not end by itself. */
   async stream(method: string, path: string, request: StreamRequest = {}): Promise<IncomingMessage> {
     const target = this.#target(method, path, request);
     const opened = await this.#client.open(method, target, request.body, request.signal);
@@ -133,14 +133,14 @@ export class Api {
     throw unexpected(status, body);
   }
 
-  /** The body of an answer with status 200; any other status is a failure. */
+  /** The body of a response with status 200; any other status is a failure. */
   async done(method: string, path: string, request: ApiRequest = {}): Promise<Buffer> {
     const { status, body } = await this.ask(method, path, request);
     if (status === 200) return body;
     throw unexpected(status, body);
   }
 
-  /** The JSON of an answer with status 200. Integers above 2^53 are bigints. */
+  /** The JSON of a response with status 200. Integers above 2^53 are bigints. */
   async json<T>(method: string, path: string, request: ApiRequest = {}): Promise<T> {
     return jsonOf<T>(await this.done(method, path, request));
   }
@@ -222,7 +222,7 @@ function onlyReads(method: string, path: string, body: object = {}): boolean {
   return method === 'GET' || isDryRun || path === '/v1/grapevine/migration/verify';
 }
 
-/** The failure of a request that got this answer. */
+/** The failure of a request that got this response. */
 export function unexpected(status: number, body: Buffer): CommandFailure {
   return new CommandFailure(`Unexpected response code: ${status} (${body.toString().trim()})`);
 }
@@ -232,7 +232,7 @@ export function openApi(flags: ApiFlags): Api {
   return new Api(flags);
 }
 
-// oxlint-disable-next-line no-unnecessary-type-parameters -- the server is trusted to answer in this form
+// oxlint-disable-next-line no-unnecessary-type-parameters -- the server is trusted to respond in this form
 export function jsonOf<T>(body: Buffer): T {
   const parsed = parseJson(body.toString());
   if (parsed.ok) return parsed.value as T;

@@ -40,14 +40,14 @@ export interface Answer {
 /** The transport of commands. They use it through `Api`. */
 export interface HttpClient {
   readonly target: Target;
-  /** Sends a request and reads the whole answer. The error is one line, in the words of the consul command line. */
+  /** Sends a request and reads the whole response. The error is one line, in the words of the consul command line. */
   request(
     method: string,
     path: string,
     body?: string | Buffer,
     signal?: AbortSignal,
   ): Promise<Result<Answer, string>>;
-  /** Sends a request, which may be a stream, and hands over the answer as a stream. */
+  /** Sends a request, which may be a stream, and hands over the response as a stream. */
   open(
     method: string,
     path: string,

@@ -3,7 +3,7 @@ import { err, ok, type Result } from '../../src/kernel/result.ts';
 /** The arguments of one entry of `retry_join`, by name. */
 export type CloudArguments = Readonly<Record<string, string>>;
 
-/** Clouds and programs may take this long to answer. */
+/** Clouds and programs may take this long to respond. */
 export const answerMsMax = 30_000;
 
 /** Whether an entry asks a cloud or a program for addresses, instead of having them. */

@@ -21,7 +21,7 @@ interface Page {
 }
 
 export interface Cloud {
-  /** Who gives tokens, and who is asked with them. */
+  /** The service that issues tokens, and the API that is called with them. */
   readonly authority: string;
   readonly manager: string;
 }

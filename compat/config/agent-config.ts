@@ -40,7 +40,7 @@ export interface UnixSocketConfig {
 
 export interface HttpConfig {
   readonly responseHeaders: Readonly<Record<string, string>>;
-  /** Path prefixes answered with 403. */
+  /** Path prefixes refused with 403. */
   readonly blockEndpoints: readonly string[];
   /** Networks that may write. Empty: all. */
   readonly allowWriteHttpFrom: readonly string[];
@@ -211,7 +211,7 @@ export interface TelemetryConfig {
 
 /** The Consul that is migrated, and how this gateway treats it. */
 export interface MigrationConfig extends ValuesOf<typeof sourceKeys>, ValuesOf<typeof migrationKeys> {
-  /** Addresses, of which the first that answers is used. Empty: no source. */
+  /** Consul's addresses, of which the first that responds is used. Empty: no Consul is configured. */
   readonly sources: readonly string[];
 }
 
@@ -303,7 +303,7 @@ export interface AgentConfig extends ValuesOf<typeof agentKeys> {
   readonly pidFile: string | undefined;
   readonly autoReloadConfig: boolean;
 
-  /** Keys that were set but have no effect here. */
+  /** Keys that were set but have no effect in Grapevine. */
   readonly ignoredKeys: readonly string[];
   /** Warnings for the log. */
   readonly warnings: readonly string[];

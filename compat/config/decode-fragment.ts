@@ -7,7 +7,7 @@ import { showValue, type ConfigProblem } from './problems.ts';
 
 export interface DecodedFragment {
   readonly fragment: Fragment;
-  /** Keys that are set but have no effect here. A block of such keys is listed once. */
+  /** Keys that are set but have no effect in Grapevine. A block of such keys is listed once. */
   readonly ignoredKeys: readonly string[];
   /** All keys that are set, with dots and without list indexes. */
   readonly keys: readonly string[];

@@ -3,7 +3,7 @@ import type { Fragment } from './config-schema.ts';
 import { reloadKeys } from './own-key.ts';
 import { agentKeys, migrationKeys, ownKeys, sourceKeys } from './own-keys.ts';
 
-/** Keys that a reload applies, including those below them: all that Consul 1.21 reloads and that have an effect here. */
+/** Keys that a reload applies, including those below them: all that Consul 1.21 reloads and that have an effect in Grapevine. */
 export const reloadableKeys: readonly string[] = [
   'service',
   'services',

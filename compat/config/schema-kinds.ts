@@ -5,7 +5,7 @@ import * as z from 'zod/mini';
 
 /** Descriptions of the allowed values, by schema. */
 const descriptions = new WeakMap<object, string>();
-/** Schemas of keys that have an effect in Consul but not here. They are accepted, and logged once. */
+/** Schemas of keys that have an effect in Consul but not in Grapevine. They are accepted, and logged once. */
 const ignoredSchemas = new WeakSet<object>();
 /** Other spellings of a key that Consul accepts (`scriptargs` for `args`), by the schema of the object. */
 const aliasesOf = new WeakMap<object, Readonly<Record<string, string>>>();

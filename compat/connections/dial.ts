@@ -40,7 +40,7 @@ export function isSocks({ protocol }: URL): boolean {
   return protocol === 'socks5:' || protocol === 'socks5h:';
 }
 
-/** Connects to the proxy itself. One with `https://` is verified by the authorities of the machine. */
+/** Connects to the proxy itself. A proxy with `https://` is verified by the authorities of the machine. */
 export async function dialProxy(kind: ConnectionKind, proxy: URL, signal: AbortSignal): Promise<Socket> {
   try {
     if (!/^https?:$/.test(proxy.protocol) && !isSocks(proxy))

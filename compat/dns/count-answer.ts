@@ -10,7 +10,7 @@ export function outcomeOfPacket(packet: Buffer): string {
 /** `[tag.]web.service[.dc1].consul`, or `_web._tag.service[.dc1].consul`. */
 const serviceName = /(?:^_([^.]+)\._[^.]+|([^.]+))\.service\.(?:([^.]+)\.)?$/;
 
-/** `domains`: those of the gateway. */
+/** `domains`: the gateway's DNS domains. */
 export function askerOfQuestion(name: string, host: string, domains: readonly string[]): Asker {
   const whole = `${name.toLowerCase()}.`;
   for (const each of domains) {

@@ -70,7 +70,7 @@ export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCa
   };
 }
 
-/** Of a catalog what a caller may read: an instance takes the right on its service and on its node. */
+/** The part of a catalog that a caller may read. An instance requires permission on its service and on its node. */
 export function visibleCatalog(catalog: DnsCatalog, caller: Caller): DnsCatalog {
   if (isUnrestricted(caller)) return catalog;
   const { rights } = caller;

@@ -82,7 +82,7 @@ export function readQuery(packet: Buffer): Received {
   };
 }
 
-/** A reply of only a header, as Consul answers invalid packets. */
+/** A reply of only a header, with which Consul responds to invalid packets. */
 function rejected(packet: Buffer, flags: number, rcode: number): Received {
   const reply = Buffer.alloc(headerBytes);
   packet.copy(reply, 0, 0, 2);

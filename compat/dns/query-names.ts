@@ -50,7 +50,7 @@ export type Target =
   | { readonly kind: 'address'; readonly hex: string }
   /** A prepared query, by its name or id. */
   | { readonly kind: 'query'; readonly query: string; readonly datacenter: string | undefined }
-  /** The virtual address of a service in the mesh, which no service has here. */
+  /** The virtual address of a service in the mesh, which no service has in Grapevine. */
   | { readonly kind: 'virtual' }
   /** A name that has no records, but names below it, such as `service.dc1` or `_tcp.dc1`. */
   | { readonly kind: 'parent'; readonly datacenter: string | undefined }

@@ -43,7 +43,7 @@ export interface RecursorOptions {
   readonly inFlightMax: number;
 }
 
-/** Asks the configured recursors one after another, until one answers. */
+/** Asks the configured recursors one after another, until one responds. */
 export class Recursor {
   readonly #options: RecursorOptions;
   readonly #cancels = new Set<() => void>();
@@ -84,7 +84,7 @@ export class Recursor {
     return undefined;
   }
 
-  /** The address records of a name, with the CNAMEs that lead to them. Empty if no recursor answers. */
+  /** The address records of a name, with the CNAMEs that lead to them. Empty if no recursor responds. */
   async addressesOf(name: string): Promise<readonly DnsRecord[]> {
     if (name === '' || !isEncodable(name)) return [];
     const query = encode({

@@ -123,7 +123,7 @@ export class TcpListener {
       else socket.resume();
     };
 
-    // The client has asked all that it wants, and still reads.
+    // The client has sent all its questions, and still reads.
     socket.on('end', () => {
       hasEnded = true;
       if (!working) socket.end();

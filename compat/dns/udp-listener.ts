@@ -57,7 +57,7 @@ export class UdpListener {
       if (this.#sockets.delete(socket)) socket.close();
     }
     const added = [...addresses].filter((address) => !bound.has(address));
-    // One that is going away, or not ready yet, is left to the socket for all until the next time.
+    // An address that is going away, or not ready yet, is left to the socket for all until the next time.
     await Promise.allSettled(
       added.map(async (address) => bound.set(address, await this.#bind(address, port, true))),
     );

@@ -18,7 +18,7 @@ export interface EventLogOptions {
   readonly keptTime?: KeptTime | undefined;
   /** What the filters of an event are matched against. Called for each event. */
   readonly here: () => EventReceiver;
-  /** Sends an event that was fired here to all other gateways. */
+  /** Sends an event that was fired at this gateway to all other gateways. */
   readonly tell?: (event: UserEvent) => void;
   /** Called when the list has changed, so that reads with the topic `eventsTopic` are evaluated again. */
   readonly onChange: () => void;
@@ -29,8 +29,8 @@ export interface EventLogOptions {
 /**
  * The latest events that reached this agent. They are kept in memory only, as in Consul.
  *
- * Handlers skip old events by their `LTime`. So each event gets a higher one than all before it here, also if its sender's clock is
- * behind, as after a restart or a rollback.
+ * Handlers skip old events by their `LTime`. So each event gets a higher one than all before it at this agent, also if its sender's clock
+ * is behind, as after a restart or a rollback.
  */
 export class EventLog {
   readonly #options: EventLogOptions;

@@ -5,7 +5,7 @@ import { type Expression, type MatchExpression, parseExpression, tooDeepText } f
 
 /**
  * The fields that a filter can use, as go-bexpr derives them from Consul's Go structs. A row is an object of the
- * API's answer. Missing and null fields have Go's zero value.
+ * API's response. Missing and null fields have Go's zero value.
  */
 export type FieldShape =
   | { readonly kind: 'string' | 'bool' | 'strings' }
@@ -24,13 +24,13 @@ export interface FilterShape {
 
 export type RowFilter = (row: unknown) => boolean;
 
-/** A limit that Consul does not have. There, a long expression can occupy a server for minutes. */
+/** A limit that Consul does not have. In Consul, a long expression can occupy a server for minutes. */
 export const filterLimits = {
   /** Longest expression in UTF-16 units. A guess, far above real ones. */
   expressionLengthMax: 8192,
 } as const;
 
-/** Why an expression is refused. Consul 1.8.7 answers with status 500 and this text. */
+/** Why an expression is refused. Consul 1.8.7 responds with status 500 and this text. */
 export interface FilterError {
   /** 400 for what exceeds a limit of Grapevine's own. */
   readonly status: 400 | 500;

@@ -17,7 +17,7 @@ const conflictsMax = 10_000;
 const keysAtOnce = 64;
 
 /**
- * Writes conflicts again as new writes: here if this gateway owns their zone, else through the owner. Conflicts of
+ * Writes conflicts again as new writes: locally if this gateway owns their zone, else through the owner. Conflicts of
  * one key are written in their original order. Without ids, all that were not replayed yet, except releases of locks.
  */
 export function replayConflicts(

@@ -2,8 +2,8 @@ import { z } from 'zod';
 import { nodeHeader, textType, type ApiRequest, type Reply } from '../wire/http.ts';
 import { encodePath } from '../wire/key-path.ts';
 
-// Requests with `?dc=` of another datacenter are sent unchanged to one of its gateways, whose answer goes to the
-// client. So, as in Consul, the indexes in the answer are those of that datacenter.
+// Requests with `?dc=` of another datacenter are sent unchanged to one of its gateways, whose response goes to the
+// client. So, as in Consul, the indexes in the response are those of that datacenter.
 
 export const responseBytesMax = 64 * 1024 * 1024;
 
@@ -41,7 +41,8 @@ export function packRequest(request: ApiRequest, ownNode: string, id?: string): 
     const value = request.header(name);
     if (value !== undefined) headers[name] = value;
   }
-  // The token that the request has here counts there, too: none, this gateway's default one, or that of the client.
+  // The token that the request has at this gateway also counts in the other datacenter: none, this gateway's default one, or that of the
+  // client.
   headers['x-consul-token'] = request.token || anonymousSecret;
   // Otherwise `_agent` would be the other gateway, and all clients would prefer the instances near that one. A light
   // agent's name is not sent, because another host may have it in that datacenter.

@@ -133,7 +133,7 @@ export interface Freshness {
   readonly remote?: true;
   /** The datacenter from which the scope is copied. */
   readonly home?: string;
-  /** Set until this gateway has had all data once. Nothing may be answered from its replica. */
+  /** Set until this gateway has had all data once. Nothing may be served from its replica. */
   readonly incomplete?: true;
 }
 
@@ -170,7 +170,7 @@ export type KeyringAnswer =
 
 export interface KeyringReport {
   readonly pool: Pool;
-  /** Number of live members asked, this one included. Those that did not answer in time have no answer. */
+  /** Number of live members asked, this one included. Members that did not respond in time have no entry. */
   readonly asked: number;
   readonly answers: readonly KeyringAnswer[];
 }
@@ -200,7 +200,7 @@ export interface ConflictView {
   readonly seq: number;
   /** Node name of the writer, or its id if unknown. */
   readonly node: string;
-  /** When it arrived here: milliseconds since the epoch. */
+  /** When it arrived at this gateway: milliseconds since the epoch. */
   readonly keptMs: number;
   /** Whether it was written again by a replay. */
   readonly replayed: boolean;
@@ -301,7 +301,7 @@ export interface FleetPort {
   freshness(scope: ReadScope): Freshness;
   /**
    * Resolves once this replica has all that the owners of the scope had at the time of the call, or when one of them
-   * did not answer within the RPC time limit.
+   * did not respond within the RPC time limit.
    */
   confirm(scope: ReadScope): Promise<Confirmation>;
 

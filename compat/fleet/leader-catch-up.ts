@@ -30,13 +30,13 @@ export type CatchUpResult = 'all-confirmed' | 'region-confirmed' | Unconfirmed;
 
 export const stalledText = 'the disk of this gateway has stalled';
 
-/** The pause before a question that no owner has answered is repeated. */
+/** The pause before a question that no owner has responded to is repeated. */
 const againMs = 100;
 
 /**
  * Lets every gateway of a region serve default reads as their owner there would, so that behind a load balancer any gateway will
- * do. It asks the owner, or the leader of the owning group, how far its log goes, and waits until that is here. A leader that has
- * not heard from a majority for a moment asks too, since it may have been replaced.
+ * do. It asks the owner, or the leader of the owning group, how far its log goes, and waits until this gateway has the log up to that
+ * point. A leader that has not heard from a majority for a moment asks too, since it may have been replaced.
  *
  * If nobody responds, or this server's disk has stalled, the owner may be taking writes without this gateway. The read then waits as
  * a write does, and is refused, as at a server of Consul. Owners in other regions are never asked.

@@ -27,7 +27,7 @@ export class OnlyCopy {
     this.#clock = clock;
   }
 
-  /** Why this gateway must not leave yet. Undefined: a gateway that stays has all that is stored here, or this is the last one. */
+  /** Why this gateway must not leave yet. Undefined: a gateway that stays has all that is stored at this one, or this is the last one. */
   async problem(machine: GatewayMachine, call: Call): Promise<string | undefined> {
     this.#leaving += 1;
     const problem = await askOthers(machine, call);

@@ -10,7 +10,7 @@ import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import { Query } from '../wire/query.ts';
 import { silentText, watchedCalls } from './watched-calls.ts';
 
-/** What a request takes there beside its wait, and the way there and back. */
+/** The time that a request takes in the other datacenter beside its wait, including the round trip. */
 const answerMsDefault = 10_000;
 /** Consul's longest wait of a blocking query with its jitter, and its default. */
 const waitMsMax = 640_000;
@@ -50,8 +50,8 @@ export function otherDatacenter(
 }
 
 /**
- * Has the nearest of these gateways that responds answer a request. If it fails, a read goes to the next one. A write is sent only
- * once, and only to a gateway that has just answered a ping.
+ * Has the nearest of these gateways that responds serve a request. If it fails, a read goes to the next one. A write is sent only
+ * once, and only to a gateway that has just responded to a ping.
  */
 export async function handOn(
   fleet: GossipFleet,

@@ -27,7 +27,7 @@ export interface PeerServicesOptions {
   /** Undefined without a listener for hosts. */
   readonly hostKeys?: () => Pick<HostKeys, 'offered' | 'remove'> | undefined;
   readonly onEvent: (event: UserEvent) => void;
-  /** Returns false if no session of this id expires here. */
+  /** Returns false if no session of this id expires at this gateway. */
   readonly renewSession: (id: string) => boolean | Promise<boolean>;
   /** Responds to a request that another datacenter forwarded. */
   readonly http?: (body: Uint8Array) => Promise<Uint8Array>;
@@ -105,7 +105,7 @@ const keyringForm = z.union([
   z.object({ node: text(256), ok: z.literal(false), error: text(1024) }),
 ]);
 
-/** Responds to the calls of other gateways. Never throws: errors are part of the answer. */
+/** Responds to the calls of other gateways. Never throws: errors are part of the response. */
 export class PeerServices {
   readonly #options: PeerServicesOptions;
 
@@ -222,17 +222,17 @@ export function packRenewal(id: string): Uint8Array {
   return pack({ id });
 }
 
-/** @throws when the answer is malformed */
+/** @throws when the response is malformed */
 export function unpackKeyring(body: Uint8Array): KeyringAnswer {
   return keyringForm.parse(unpack(body));
 }
 
-/** @throws when the answer is malformed */
+/** @throws when the response is malformed */
 export function unpackRenewal(body: Uint8Array): boolean {
   return renewedForm.parse(unpack(body)).renewed;
 }
 
-/**  @throws when the answer is malformed */
+/**  @throws when the response is malformed */
 export function unpackHasLogs(body: Uint8Array): boolean {
   return hasLogsForm.parse(unpack(body)).hasLogs;
 }

@@ -24,7 +24,7 @@ export function rootLeaderId(fleet: Zones): string | undefined {
 
 /** The gateways as Consul's endpoints show a cluster. */
 export interface ShownCluster {
-  /** Those that have not left. */
+  /** The members that have not left. */
   readonly members: readonly MemberView[];
   /** Its servers are the voters. Without a group only the gateway that stores the writes is. */
   readonly group: GroupView | undefined;

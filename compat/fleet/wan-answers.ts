@@ -3,12 +3,12 @@ import { isJsonObject, type JsonObject, type JsonValue } from '../wire/go-json.t
 import { jsonBody, type ApiRequest, type Reply } from '../wire/http.ts';
 import { decodeJsonBody } from '../wire/json-body.ts';
 
-/** Tells clients that answers about other datacenters have WAN addresses. */
+/** Tells clients that responses about other datacenters have WAN addresses. */
 export const translationHeader = 'X-Consul-Translate-Addresses';
 
 type Translate = (body: JsonValue) => JsonValue;
 
-/** The endpoints whose answers have addresses. */
+/** The endpoints whose responses have addresses. */
 const translations: readonly (readonly [RegExp, Translate])[] = [
   [/^\/v1\/catalog\/nodes$/, (nodes) => mapEntries(nodes, (node) => withWanAddress(node))],
   [

@@ -31,7 +31,7 @@ export interface FreshnessSource {
 
 /**
  * How long the result for a scope of several gateways is reused. The reused proof may be older than the newest one,
- * so the answer never claims too much.
+ * so the response never claims too much.
  */
 const keptMs = 100;
 
@@ -55,7 +55,7 @@ export class ZoneFreshness {
   /** Whether this gateway owns all zones and is the only live one. */
   #alone = false;
   readonly #proofs = new Map<string, Proof>();
-  /** By node id: what `provedAtMs` answered at `#keptAtMs`. */
+  /** By node id: what `provedAtMs` returned at `#keptAtMs`. */
   #kept = new Map<string, number | undefined>();
   #keptAtMs = -Infinity;
 

@@ -21,7 +21,7 @@ export interface CacheEntry {
   refreshUntil(ended: Promise<unknown>): void;
   /** Keeps a response, and returns it. For a failure of the servers it returns the last response, if the client accepts that. */
   keep(reply: GatewayReply): Promise<ProxiedReply>;
-  /** The last response, for a request that no gateway answers. */
+  /** The last response, for a request that no gateway responds to. */
   last(): Promise<ProxiedReply | undefined>;
 }
 
@@ -33,17 +33,17 @@ interface Kept extends ProxiedReply {
   readonly askedAt: number;
 }
 
-/** For all answers, and for one. The value is an estimate. */
+/** For all responses, and for one. The value is an estimate. */
 const [bytesMax, answerBytesMax] = [8 * 1024 * 1024, 2 * 1024 * 1024];
-/** Estimated memory for an answer besides its body. */
+/** Estimated memory for a response besides its body. */
 const overheadBytes = 2048;
 const droppedBytesMax = 1024 * 1024;
-/** A blocking query that has the last answer already waits this long for a gateway, so that its client does not spin. */
+/** A blocking query that has the last response already waits this long for a gateway, so that its client does not spin. */
 const waitMs = 2000;
 
 const ofOneResponse: ReadonlySet<string> = new Set(['x-cache', 'age', 'date']);
 
-/** The last answers to requests with `?cached`, in memory. They are used only while a new one fails or is late. */
+/** The last responses to requests with `?cached`, in memory. They are used only while a new one fails or is late. */
 export class CachedAnswers {
   readonly #kept = new LRUCache<string, Kept>({ maxSize: bytesMax });
   /** When an entry was dropped. The response to an earlier request must not bring it back. */
@@ -126,7 +126,7 @@ export class CachedAnswers {
   }
 }
 
-/** In seconds: the age from which the client takes an error rather than an old answer. */
+/** In seconds: the age from which the client takes an error rather than an old response. */
 function ageMax(cacheControl: string): number {
   const seconds = (name: string): string | undefined =>
     new RegExp(`\\b${name}=(\\d+)`, 'i').exec(cacheControl)?.[1];

@@ -4,7 +4,7 @@ import type { ApiRequest, RouteResult } from '../wire/http.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
 import type { ResponseSink } from '../wire/response-counts.ts';
 
-/** An answer of Consul that is sent to the client unchanged. */
+/** A response of Consul that is sent to the client unchanged. */
 export interface ProxiedReply {
   readonly status: number;
   /** Names and values, alternating, without the headers of the connection. */
@@ -15,7 +15,7 @@ export interface ProxiedReply {
 }
 
 /**
- * A request that Consul answers. `reply` rejects only on defects: if Consul cannot be reached, that
+ * A request that Consul serves. `reply` rejects only on defects: if Consul cannot be reached, that
  * is a reply with an error status.
  */
 export interface ProxiedRequest {
@@ -25,25 +25,25 @@ export interface ProxiedRequest {
   readonly cancel: () => void;
 }
 
-/** The longest answer to a client that is kept for a shadow read. */
+/** The longest response to a client that is kept for a shadow read. */
 export const observedBytesMax = 512 * 1024;
 
-/** How this gateway answered a request. */
+/** How this gateway responded to a request. */
 export interface AnsweredRequest {
   readonly status: number;
   readonly index: number | bigint;
   /** `null`: it is too long to be looked at. */
   readonly body: string | Uint8Array | null;
-  /** Milliseconds from the dispatch of the request to the end of its answer. */
+  /** Milliseconds from the dispatch of the request to the end of its response. */
   readonly tookMs: number;
 }
 
 /**
- * Decides during a migration who answers a request. It is called between the checks of Consul's common parameters
+ * Decides during a migration which side serves a request. It is called between the checks of Consul's common parameters
  * and the route.
  */
 export interface Interceptor {
-  /** While true, this gateway answers every request itself, and nobody looks at the answers. Default: false. */
+  /** While true, this gateway serves every request itself, and nobody looks at the responses. Default: false. */
   readonly isIdle?: boolean;
   /** Whether Consul serves the default reads of this datacenter's catalog. Default: true, unless `isIdle`. */
   readonly forwardsCatalog?: boolean;
@@ -51,23 +51,23 @@ export interface Interceptor {
   responses(): ResponseSink | undefined;
   /** Delays a request that cannot be routed yet, for a limited time. Undefined: it need not wait. */
   untilRoutable?(route: Route): Promise<void> | undefined;
-  /** Undefined: the route answers. */
+  /** Undefined: the route serves the request. */
   intercept(
     request: ApiRequest,
     route: Route,
     context: RouteContext,
     options: ReadOptions,
   ): RouteResult | ProxiedRequest | undefined;
-  /** Whether `intercept` is also called for this path, which is no endpoint here. The route then has the path ''. */
+  /** Whether `intercept` is also called for this path, which is no endpoint of a gateway. The route then has the path ''. */
   proxiesUnknownPath?(path: string): boolean;
-  /** Whether Consul serves the list of events, because this gateway may not read them there. */
+  /** Whether Consul serves the list of events, because this gateway may not read them at Consul. */
   forwardsEvents?(): boolean;
-  /** Whoever answers those paths checks their methods and tokens, so that is not done here. */
+  /** Whoever serves those paths checks their methods and tokens, so that is not done here. */
   readonly judgesRequests?: boolean;
   /** For those paths, as `Route.short`. */
   isShort?(path: string, rawQuery: string): boolean;
   /**
-   * A function to call with the answer that the route gives; undefined if nobody needs it. Called once, before the
+   * A function to call with the response that the route gives; undefined if nobody needs it. Called once, before the
    * route.
    */
   observerOf?(request: ApiRequest, route: Route): ((answered: AnsweredRequest) => void) | undefined;

@@ -82,7 +82,7 @@ export interface CheckHistoryBody {
   readonly LookingSince: string;
   /** Since when the check fails that has been failing longest. Null: all pass. */
   readonly FailingSince: StatusSince | null;
-  /** Those that fail or have changed. Failing ones come first, then the most recently changed. */
+  /** The checks that fail or have changed. Failing ones come first, then the most recently changed. */
   readonly Checks: readonly ShownCheck[];
   /** The number of all checks, those included that have passed all the time. */
   readonly Total: number;

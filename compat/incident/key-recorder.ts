@@ -19,7 +19,7 @@ const writeEveryMs = 500;
 /** Without changes, old ones are removed this often. */
 const trimEveryMs = 60_000;
 const waitingBytesMax = 64 * 1024 * 1024;
-/** Encoding so much takes about a millisecond. */
+/** Encoding a part of this size takes about a millisecond. */
 const [partChangesMax, partBytesMax] = [500, 1024 * 1024];
 
 /** Takes committed changes of keys, and writes them to the history in the background. What it cannot write becomes a gap. */

@@ -15,7 +15,7 @@ export const recentCountsForm = z.object({
   rows: z.array(z.object({ type: z.enum(topTypes), name: z.string(), requests: counts, refused: counts })),
   /** Subjects with few requests are left out. */
   isCut: z.boolean(),
-  /** This look has made light agents begin to count the requests that they answer themselves. */
+  /** This look has made light agents begin to count the requests that they serve themselves. */
   lacksAgents: z.optional(z.boolean()),
 });
 
@@ -142,7 +142,7 @@ function mayName(caller: Caller, { type, name }: Counted): boolean {
   return type === 'token' || !isNodeName(name) || caller.rights.allows('node', name, 'read');
 }
 
-/** Whether the caller may see what is counted under a prefix. One without a slash stands for the keys of the top level, or was cut. */
+/** Whether the caller may see what is counted under a prefix. A prefix without a slash stands for the keys of the top level, or was cut. */
 export function seesPrefix({ rights }: Caller, prefix: string): boolean {
   return prefix.endsWith('/') ? rights.allows('key', prefix, 'read') : rights.allowsEvery('key', 'read');
 }

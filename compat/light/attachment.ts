@@ -93,7 +93,7 @@ export function retaggedServices(before: HostEntries, now: HostEntries): readonl
 /** Availability zones of a cloud region are 1 to 2 ms apart. A heartbeat also takes some work at both ends. */
 const farMs = 15;
 
-/** `region`: that of the host's gateway. `regions`: how many the fleet has. */
+/** `region`: the region of the host's gateway. `regions`: how many the fleet has. */
 export function displacement(
   attachment: Attachment,
   region: string,

@@ -92,7 +92,7 @@ export interface AttachmentsOptions {
 const generationStepMax = 2 ** 20;
 const generationMax = 2 ** 30;
 
-/** What is left of an agent's patience for the way there and back. */
+/** What is left of an agent's patience for the round trip. */
 const roundTripMs = 600;
 const lookMs = 200;
 
@@ -177,7 +177,7 @@ export class Attachments {
   }
 
   /**
-   * When a gateway fails, all of its hosts come at once. They queue, and one whose agent would give up before the answer is
+   * When a gateway fails, all of its hosts come at once. They queue, and one whose agent would give up before the response is
    * refused without any work. Otherwise the gateway could spend all of its time on requests that nobody waits for.
    */
   async attach(request: AttachRequest, isHostListener = false): Promise<Answer> {
@@ -285,7 +285,7 @@ export class Attachments {
     return { ...this.#answer(attachment, admitted), secret, ...attachedFlags };
   }
 
-  /** Decided once, since another name at Consul would end the host's sessions there. */
+  /** Decided once, since another name at Consul would end the host's sessions at Consul. */
   async #hasOwnName(node: NodeValue): Promise<boolean | undefined> {
     const { view, claimName } = this.#options;
     const health = attachedHealth(view, node.node);

@@ -40,7 +40,7 @@ interface Sound {
 interface Search {
   /** The gateway that has just failed. */
   readonly failed?: string | undefined;
-  /** The search ends so long after a hindered gateway's answer. */
+  /** The search ends so long after a hindered gateway's response. */
   readonly waitMs?: number;
   readonly needsFastDisk?: boolean;
 }

@@ -155,7 +155,7 @@ export class GatewayLink {
     return this.#servedMs;
   }
 
-  /** The last search has waited in vain for some gateway. One that refuses connections is down, but a silent one may only stall. */
+  /** The last search has waited in vain for some gateway. A gateway that refuses connections is down, but a silent one may only stall. */
   get hasSilentGateway(): boolean {
     return this.#hasSilentGateway;
   }

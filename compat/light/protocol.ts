@@ -116,7 +116,7 @@ export interface AttachRequest {
 export interface HeartbeatRequest {
   readonly id: string;
   readonly changes?: HostChanges | undefined;
-  /** What the agent has answered by itself since the last heartbeat. */
+  /** What the agent has served by itself since the last heartbeat. */
   readonly responses?: readonly ResponseCount[] | undefined;
   /** The number of regions among which the host has chosen its own; 0 while it is choosing, or has failed over to another region. */
   readonly regions?: number | undefined;
@@ -160,7 +160,7 @@ export type Answer =
       readonly members?: number;
       /** During a migration heartbeats are to have `responses`. */
       readonly countsResponses?: true;
-      /** For a host that has kept its node: the migration is over, and Consul is off or no longer the source. */
+      /** For a host that has kept its node: the migration is over, and Consul is off or no longer configured as `migration.source`. */
       readonly isConsulOff?: true;
       /** Sent at the attachment. */
       readonly secret?: string | undefined;

@@ -46,9 +46,9 @@ export class SilentHosts {
   #massFailureSeenMs = -Infinity;
   #silent = 0;
   /**
-   * When the last of the hosts that an earlier process left behind has attached, here or elsewhere. The others' silence counts from
-   * then, because a thousand hosts need more than `silenceMsMax` for their TLS handshakes. It moves on while any hosts attach here in
-   * quick succession, since the awaited ones may be at the end of that crowd.
+   * When the last of the hosts that an earlier process left behind has attached, to this gateway or elsewhere. The others' silence counts
+   * from then, because a thousand hosts need more than `silenceMsMax` for their TLS handshakes. It moves on while any hosts attach to this
+   * gateway in quick succession, since the awaited ones may be at the end of that crowd.
    */
   #arrivedMs = 0;
   #attachedMs = -Infinity;

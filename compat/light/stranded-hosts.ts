@@ -41,7 +41,7 @@ const sweepMs = 30_000;
 
 /**
  * Looks after the nodes of light agents for which no gateway speaks. When a gateway has been down for `silenceMs`, the nodes that it
- * still has are shown as critical, by a local serfHealth: living hosts have moved by then. The owner of the zone of external
+ * still has are shown as critical, by a local serfHealth: hosts that are alive have moved by then. The owner of the zone of external
  * nodes also removes nodes that stay critical, and rows that a late write has left without their node.
  */
 export class StrandedHosts {
@@ -154,7 +154,7 @@ export class StrandedHosts {
     const { node } = checkValue(health);
     const generation = generationOf(health);
     if (this.#detached.get(key) === generation && checkValue(health).status !== 'critical') {
-      // A living host would have attached again. Without this the node would pass until its gateway has waited for it.
+      // A host that is alive would have attached again. Without this the node would pass until its gateway has waited for it.
       return propose(
         { kind: 'attached-node', op: 'fail', generation, health: failedHealth(health) },
         () => {},

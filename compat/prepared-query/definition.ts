@@ -7,7 +7,7 @@ import { parseGoDuration } from '../wire/go-duration.ts';
 import { GoFields, renderJson } from '../wire/go-json.ts';
 import { compileTemplate, isTemplate } from './template.ts';
 
-/** Stands in answers for a token that the caller may not see. */
+/** Stands in responses for a token that the caller may not see. */
 export const hiddenToken = '<hidden>';
 
 /** Reads the body of a query. An error of its form is left in `problem` of the fields. */

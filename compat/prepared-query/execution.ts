@@ -38,7 +38,7 @@ export interface ExecutionPorts {
     path: string,
     token: string,
   ) => Promise<{ readonly status: number; readonly body: string | Uint8Array }>;
-  /** The local copy of a service in another datacenter; undefined if there is none that can answer this token. */
+  /** The local copy of a service in another datacenter; undefined if there is none that can serve this token. */
   readonly copyOf?: (datacenter: string, service: string, token: string) => CopiedService | undefined;
   /** Whether instances of other datacenters are shown with their `wan` addresses. */
   readonly translateWanAddrs: boolean;
@@ -89,7 +89,7 @@ const nearestLooked = 10;
 /** In the copy of a dead datacenter all checks stay passing. So a failover trusts only a younger one without asking. */
 const copyAgeMsMax = 5000;
 
-/** Executes prepared queries: here, and in other datacenters where this one has no healthy instance. */
+/** Executes prepared queries: in this datacenter, and in other datacenters where this one has no healthy instance. */
 export class PreparedQueries {
   readonly #ports: ExecutionPorts;
   readonly #memo: TopicMemo;
@@ -183,7 +183,7 @@ export class PreparedQueries {
     const { askOther, random, after } = this.#ports;
     const { query } = nothing;
     const mode = consistency === 'default' ? '' : `?${consistency}`;
-    // As in Consul, an answer without instances names the datacenter that answered last.
+    // As in Consul, a response without instances names the datacenter that responded last.
     let empty = nothing;
     const choose = (datacenter: string, all: readonly CheckedInstance[]): typeof nothing | undefined => {
       const instances = all.filter((each) => isWanted(each, query.service));

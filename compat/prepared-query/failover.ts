@@ -1,7 +1,7 @@
 import type { ServiceQuery } from '../../src/state/values.ts';
 
 /**
- * The datacenters that a query tries when it finds nothing here, in Consul's order: the nearest ones, then those that it
+ * The datacenters that a query tries when it finds nothing in this one, in Consul's order: the nearest ones, then those that it
  * names. `others`: all that are known, the nearest first.
  */
 export function failoverOrder(
@@ -33,7 +33,7 @@ export const patienceMs = 500;
 
 /**
  * Asks one datacenter after the other until one has instances. `ask` resolves with undefined, or rejects, where there are
- * none. A silent datacenter does not delay the answer: the next one is asked beside it, and the first answer counts.
+ * none. A silent datacenter does not delay the response: the next one is asked beside it, and the first response counts.
  */
 export function askInOrder<T>(
   datacenters: readonly string[],

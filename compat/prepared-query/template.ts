@@ -10,7 +10,7 @@ import {
   type Scope,
 } from './interpolation.ts';
 
-/** A prepared query that answers every name which begins with its own, compiled. */
+/** A prepared query that matches every name which begins with its own, compiled. */
 export interface Template {
   /** The query for this name. The error is a sentence for the operator. */
   render(name: string): Result<PreparedQueryValue, string>;

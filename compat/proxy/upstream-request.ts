@@ -12,7 +12,7 @@ export interface UpstreamRequest {
   readonly path: string;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Uint8Array | AsyncIterable<Uint8Array> | undefined;
-  /** How long Consul may wait before it answers. Undefined: the request is no blocking query. */
+  /** How long Consul may wait before it responds. Undefined: the request is no blocking query. */
   readonly blocksMs: number | undefined;
   /** Names the client for fair queuing. It is not sent. */
   readonly client?: string;

@@ -18,7 +18,7 @@ import type { SpaceStatus } from '../fleet/space-status.ts';
 import type { ClientCounts } from '../incident/clients/client-counts.ts';
 import type { IncidentPort } from '../incident/incident-port.ts';
 
-/** Names and addresses of this gateway, as answers show them. */
+/** Names and addresses of this gateway, as responses show them. */
 export interface GatewayFacts {
   /** It runs on the machine of one of Consul's servers, under that server's name. */
   readonly sharesNode?: boolean;
@@ -103,7 +103,7 @@ export interface RouteContext {
   readonly translateWanAddrs?: boolean;
   /** Set for a request of a light agent: its `discovery_max_stale`. Above 0 it counts in place of the gateway's. */
   readonly discoveryStaleMsMax?: number;
-  /** Set while a read of services is answered from the copy of this other datacenter. */
+  /** Set while a read of services is served from the copy of this other datacenter. */
   readonly servicesOf?: string;
   /** Undefined: ACLs are off. */
   readonly acl?: AclPort;

@@ -4,7 +4,7 @@ import { decodeJsonBody } from '../wire/json-body.ts';
 import type { RouteContext } from './context.ts';
 import type { Route } from './route.ts';
 
-/** Consul's answer to a request for an unknown datacenter. */
+/** Consul's response to a request for an unknown datacenter. */
 export const noPathToDatacenter = failure(500, 'No path to datacenter');
 
 /** Marks a list of datacenters that may lack those which only Consul knows. */

@@ -11,7 +11,7 @@ export function deferredReply(reply: Reply): DeferredReply {
   return { kind: 'deferred', reply: Promise.resolve(reply) };
 }
 
-/** A read that Consul's server refuses. Consul's agent then sends the headers of an answer with the error. */
+/** A read that Consul's server refuses. Consul's agent then sends the headers of a response with the error. */
 export function failedRead(status: number, message: string): DeferredReply {
   return deferredReply({ ...failure(status, message), headers: unansweredHeaders });
 }

@@ -18,7 +18,7 @@ export function incompleteRefusal(
 }
 
 /**
- * Delays a read while the gateway is fetching its data, as Consul delays requests during an election. Undefined: it is answered or
+ * Delays a read while the gateway is fetching its data, as Consul delays requests during an election. Undefined: it is served or
  * refused now.
  */
 export function untilComplete(

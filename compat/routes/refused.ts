@@ -16,14 +16,14 @@ import { deferredReply, failedRead } from './deferred-reply.ts';
 import { denied, lacks, needs, type Guard } from '../acl/rights.ts';
 import type { Handler, Route, RouteState } from './route.ts';
 
-// Endpoints of features that Grapevine does not have. Each answers as a Consul without the feature, with a message.
+// Endpoints of features that Grapevine does not have. Each responds as a Consul without the feature, with a message.
 // Lists are empty, and no request to change something gets a 200.
 
 function refuse(status: number, message: string): Handler {
   return () => deferredReply(failure(status, message));
 }
 
-/** A constant answer to a read, which may also be a blocking query. */
+/** A constant response to a read, which may also be a blocking query. */
 function always(status: number, body: unknown, effectiveConsistency = false): Handler {
   return ({ path, query }): RouteResult => {
     const pretty = query.has('pretty');

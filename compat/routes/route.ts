@@ -43,7 +43,7 @@ export type Family =
  * - `same`: as in Consul.
  * - `differs`: works, with the difference that `note` names.
  * - `refused`: will never be supported.
- * - `later`: is not supported yet. The last two answer with a message that says so.
+ * - `later`: is not supported yet. The last two respond with a message that says so.
  */
 export type RouteState = 'same' | 'differs' | 'refused' | 'later';
 
@@ -75,17 +75,17 @@ export interface Route<Context = RouteContext> {
   readonly datacenterInBody?: true;
   /** What happens to the Enterprise parameters `ns` and `partition`. Default: refused. */
   readonly enterprise?: EnterpriseParameters;
-  /** Whether Consul answers `?cached` from its agent's cache here. The answer then has the header X-Cache. */
+  /** Whether Consul serves `?cached` from its agent's cache for this endpoint. The response then has the header X-Cache. */
   readonly cached?: boolean;
   /** Its statuses 429 and 503 tell the health of a service or of the servers. They are results, and no refusals. */
   readonly statusShowsHealth?: true;
-  /** The right without which the endpoint is refused. If omitted: its handler looks at permissions, or there are none to have. */
+  /** The permission without which the endpoint is refused. If omitted: its handler looks at permissions, or there are none to have. */
   readonly guard?: Guard<Context>;
   /** The agent's recovery token does for it (`acl.tokens.agent_recovery`), also while Consul is silent. */
   readonly takesRecoveryToken?: boolean;
   /** Serves everybody, also with a token that does not exist. */
   readonly ignoresToken?: boolean;
-  /** The request's token is not even looked up, so trouble with ACLs cannot delay the answer. The caller has no permissions. */
+  /** The request's token is not even looked up, so trouble with ACLs cannot delay the response. The caller has no permissions. */
   readonly resolvesNoToken?: boolean;
   /** Largest allowed body in bytes. Default: that of the dispatcher. */
   readonly bodyBytesMax?: (context: Context) => number;
@@ -94,7 +94,7 @@ export interface Route<Context = RouteContext> {
   /** The key of Consul's configuration that sets this limit, for the message about larger bodies. */
   readonly bodySetting?: 'kv_max_value_size' | 'txn_max_req_len';
   /**
-   * The answer is small enough to be sent in one piece, for every query or for those that the function accepts. Such requests
+   * The response is small enough to be sent in one piece, for every query or for those that the function accepts. Such requests
    * may bypass Node's HTTP server, which is faster: see compat/http/plain/plain-connection.ts.
    */
   readonly short?: true | ((query: Query) => boolean);

@@ -21,7 +21,7 @@ export interface RoutedRequest {
 
 type Routed = Omit<RoutedRequest, 'options'>;
 
-/** What this gateway itself answers the caller: every request that it does not forward goes through here. */
+/** This gateway's own response to the caller: every request that it does not forward goes through here. */
 export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
   const { request, route, context } = asked;
   const handler = route.methods[request.method];

@@ -8,7 +8,7 @@ export interface CopyDemand {
   readonly preferredMsMax: number;
 }
 
-/** Undefined: only the home may answer. `discoveryMs`: the `discovery_max_stale` that applies to this read, or 0. */
+/** Undefined: only the home may serve the read. `discoveryMs`: the `discovery_max_stale` that applies to this read, or 0. */
 export function copyDemand(
   request: ApiRequest,
   { consistency, cached, maxStaleMs }: ReadOptions,

@@ -93,7 +93,7 @@ export class CopyReads {
     return { kind: 'unconfirmed', zone: follow.feed.prefix, owner: `datacenter ${follow.home}`, reason };
   }
 
-  /** Undefined: the request is answered or forwarded as if there were no copy. */
+  /** Undefined: the request is served or forwarded as if there were no copy. */
   answer({ request, route, context, options }: RoutedRequest): Read | Reply | undefined {
     const { view, states } = this.#options;
     const { translateWanAddrs = this.#options.translateWanAddrs } = context;
@@ -141,7 +141,7 @@ export class CopyReads {
     return { ...read, key: `copy ${home} ${translateWanAddrs} ${result.key}`, evaluate };
   }
 
-  /** For DNS and prepared queries. Undefined: no copy can answer this token. */
+  /** For DNS and prepared queries. Undefined: no copy can serve this token. */
   service(home: string, service: string, token: string): CopiedService | undefined {
     const follow = this.#followOfService(home, service);
     const serving = follow && this.#serving(follow, token);
@@ -168,7 +168,7 @@ export class CopyReads {
     };
   }
 
-  /** Undefined: the copy cannot answer this token now. */
+  /** Undefined: the copy cannot serve this token now. */
   #serving(follow: StoredFollow, token: string): Serving | undefined {
     const { view, states, rights } = this.#options;
     const freshness = states.freshness(follow);

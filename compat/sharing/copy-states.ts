@@ -22,7 +22,7 @@ export class CopyStates {
     this.#options = options;
   }
 
-  /** Undefined until this gateway has had the complete copy: before that, a missing row would look like an answer. */
+  /** Undefined until this gateway has had the complete copy: before that, a missing row would look like a valid result. */
   freshness({ id, facts, origin, seq }: StoredFollow): Freshness | undefined {
     const { view, fleet, seenOf, wallMs } = this.#options;
     const root = fleet.freshness({ kind: 'key', key: '' });

@@ -12,7 +12,7 @@ export interface HomeRightsOptions {
   readonly fleetMs: () => number;
 }
 
-/** What a token may do in another datacenter, worked out here: by that datacenter's name and default policy. */
+/** What a token may do in another datacenter, worked out at this gateway: by that datacenter's name and default policy. */
 export class HomeRights {
   readonly #options: HomeRightsOptions;
   readonly #byHome = new Map<string, FleetAccess>();
@@ -39,7 +39,7 @@ export class HomeRights {
     return token === request.token ? request : { ...withQuery(request, 'token', undefined), token };
   }
 
-  /** Undefined: only the home can tell, because it has other ACLs or the token is not known here. */
+  /** Undefined: only the home can tell, because it has other ACLs or this gateway does not know the token. */
   callerAt({ home, facts }: Follow, secret: string): Caller | undefined {
     if (facts?.acls === 'off') return unrestricted;
     const { view, acls, fleetMs } = this.#options;

@@ -68,7 +68,7 @@ export class FleetSnapshots implements SnapshotPort {
     }
     log.info({ written: result.written, deleted: result.deleted }, 'restored a snapshot');
     for (const note of result.notes) log.info({ note }, 'about the restored snapshot');
-    // So that the client's next read here shows the restore.
+    // So that the client's next read at this gateway shows the restore.
     await catchUp(this.#fleet.port);
     return result;
   }

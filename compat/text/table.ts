@@ -10,7 +10,7 @@ export function columns(rows: readonly (readonly string[])[]): string {
     .join('\n');
 }
 
-/** How long ago an RFC 3339 time was; empty for one before 1971, which is none. */
+/** How long ago an RFC 3339 time was; empty for one before 1971, which stands for no time. */
 export function ago(time: string, nowMs: number): string {
   const thenMs = Date.parse(time);
   if (Number.isNaN(thenMs) || thenMs < 365 * 86_400_000) return '';

@@ -39,7 +39,7 @@ export async function isSameAcrossStep(
   return onOneSide.every((change) => recent.some((step) => explains(step, change)));
 }
 
-/** After a rollback the gateways copy from Consul what they had written there: the writes of the cutover, and all locks. */
+/** After a rollback the gateways copy from Consul what they had written to it: the writes of the cutover, and all locks. */
 function explains(step: IndexStep, { from, to, isLocked }: IndexChange): boolean {
   if ('floor' in step) return from < to && to === step.floor;
   const { cutoverMs, rollbackMs } = step;

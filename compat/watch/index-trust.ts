@@ -1,12 +1,12 @@
 /** What a gateway knows when a client waits with an index. */
 export interface IndexFacts {
-  /** Index of the present answer, not above that of the client. */
+  /** Index of the present response, not above that of the client. */
   readonly answered: number | bigint;
   /** The highest index that this gateway has shown. */
   readonly highest: number;
   /** Whether there are other gateways, which clients may have asked before. */
   readonly hasPeers: boolean;
-  /** Whether the client may have its index from a copy in another datacenter, or from the home of a copy here. */
+  /** Whether the client may have its index from a copy in another datacenter, or from the home of a copy in this one. */
   readonly mayBeForeign?: boolean | undefined;
   readonly nowMs: number;
 }
@@ -23,9 +23,9 @@ const foreignMs = 1000;
 /**
  * How long a blocking query may wait with the index that its client brought, in milliseconds: 0 means not at all.
  *
- * An index belongs to one gateway, and a client behind a load balancer brings that of another. Then its answer may lack
- * a change that this gateway's present answer has, and nothing would end its wait. So such a wait is short, but not so
- * short that a client asks in a loop. Two gateways may even show different answers under one index, while changes are
+ * An index belongs to one gateway, and a client behind a load balancer brings that of another. Then its response may lack
+ * a change that this gateway's present response has, and nothing would end its wait. So such a wait is short, but not so
+ * short that a client asks in a loop. Two gateways may even show different responses under one index, while changes are
  * on their way between them. So an index that equals the present one counts once it is older than that. A short wait goes
  * on if the index has proved to be common to all gateways by its end: see `FreshnessPort.isCommonIndex`.
  */

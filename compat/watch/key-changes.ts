@@ -76,7 +76,7 @@ export class KeyChanges {
   }
 }
 
-/** One who follows the changes below a prefix. */
+/** A client that follows the changes below a prefix. */
 export class KeyFollower {
   readonly #prefix: string;
   readonly #recent: RecentKeys;
@@ -116,7 +116,7 @@ export class KeyFollower {
   wait(): Promise<boolean> {
     if (this.isClosed || this.#position !== 'none') return Promise.resolve(false);
     return new Promise((resolve) => {
-      // Those who came together do not all wake together.
+      // Followers that came together do not all wake together.
       const ms = (quietMsMax / 2) * (1 + this.#options.random());
       const callOff = this.#options.after(ms, () => resolve(true));
       this.#wake = () => {

@@ -6,7 +6,7 @@ import { KeptPages } from './kept-pages.ts';
 import { Memo, type Query, type Waiter } from './memo.ts';
 import { SmallTrees } from './small-trees.ts';
 
-/** An answer, and forms of its body that are made once for all clients that get it. */
+/** A response, and forms of its body that are made once for all clients that get it. */
 export interface SharedAnswer {
   readonly answer: Answer;
   /** The body where it is long. That of `answer` is then empty. */
@@ -17,7 +17,7 @@ export interface SharedAnswer {
 }
 
 /**
- * Runs the steps of an answer on the scheduler, the first ones now. The caller releases `stored`. It rejects once `isAbandoned`
+ * Runs the steps of a response on the scheduler, the first ones now. The caller releases `stored`. It rejects once `isAbandoned`
  * returns true.
  */
 export type MakeAnswer = (
@@ -39,13 +39,13 @@ export interface LiveQueriesOptions {
   readonly untilWhole?: (scopes: readonly ReadScope[]) => Promise<void> | undefined;
 }
 
-/** Estimated memory for an answer besides its body. The value is an estimate. */
+/** Estimated memory for a response besides its body. The value is an estimate. */
 const overheadBytes = 1024;
 
 /** A body that is not in memory counts as this part of its length, since it takes room elsewhere. The value is an estimate. */
 const storedShare = 1 / 64;
 
-/** The reads of the HTTP API, in a `Memo` of their rendered answers. A blocking query is a request that rejects the present one. */
+/** The reads of the HTTP API, in a `Memo` of their rendered responses. A blocking query is a request that rejects the present one. */
 export class LiveQueries {
   readonly storeBody: MakeAnswer;
   readonly trees: SmallTrees;
@@ -84,7 +84,7 @@ export class LiveQueries {
     return { ...counts, memoBytes: size };
   }
 
-  /** Whether the answer is in memory. If so, it is current, whenever it was evaluated. */
+  /** Whether the response is in memory. If so, it is current, whenever it was evaluated. */
   hasResult(read: Read): boolean {
     return this.#memo.peek(read.key) !== undefined;
   }
@@ -117,14 +117,14 @@ export class LiveQueries {
     this.#memo.touch(topics);
   }
 
-  /** Drops all answers. Waiting clients get nothing. */
+  /** Drops all responses. Waiting clients get nothing. */
   close(): void {
     this.#memo.close();
     this.#pages.clear();
   }
 }
 
-/** Whether this answer ends a blocking query that was sent with this index. */
+/** Whether this response ends a blocking query that was sent with this index. */
 export function endsWait(read: Read, { answer }: SharedAnswer, index: number | bigint): boolean {
   // oxlint-disable-next-line eqeqeq -- number and bigint indexes compare by value
   return read.wakesOn === 'difference' ? answer.index != index : answer.index > index;

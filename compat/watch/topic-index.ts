@@ -23,7 +23,7 @@ export class TopicIndex<T> {
     }
   }
 
-  /** `topics`: those with which it was added. */
+  /** `topics`: the topics with which the dependent was added. */
   remove(dependent: T, topics: Iterable<string>): void {
     for (const name of topics) {
       const dependents = must(this.#byTopic.get(name));

@@ -139,7 +139,7 @@ async function untilSwappable(container: Container, config: AgentConfig, agent: 
   } while (container.consul?.runs === true && (await container.sleep(lookMs)));
 }
 
-/** `gateways`: they own keys or the catalog. `servers`: those that Consul's agent knows. */
+/** `gateways`: they own keys or the catalog. `servers`: the servers that Consul's agent knows. */
 async function ownerOfData(
   config: AgentConfig,
   servers: readonly string[] = [],

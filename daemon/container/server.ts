@@ -229,7 +229,7 @@ class Server {
 
   async #takePorts(): Promise<void> {
     const [container, record] = [this.#container, this.#record];
-    // Two servers that try at the same time both give way, so each waits for a random time.
+    // Two servers that try at the same time both back off, so each waits for a random time.
     for (let refused = 0; await container.sleep(backoffMs(refused, refusals, Math.random()) - lookMs);) {
       if ((record.read() ?? 'joined') !== 'joined') return;
       if (record.read() === undefined) continue;

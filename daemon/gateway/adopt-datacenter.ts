@@ -40,7 +40,7 @@ export async function adoptedDatacenter(
   }
 }
 
-/** Undefined: there is no source. */
+/** Undefined: `migration.source` is not set. */
 async function askSource(config: AgentConfig): Promise<string | undefined> {
   const { source } = migrationSettings(config);
   if (source === undefined) return undefined;

@@ -2,7 +2,7 @@ import { autopilotOf } from '../../compat/wire/autopilot.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
 
-/** What answers show of this gateway, by its configuration. */
+/** What responses show of this gateway, by its configuration. */
 export function gatewayFacts(current: () => AgentConfig, nodeId: string, version: string): GatewayFacts {
   const config = current();
   return {

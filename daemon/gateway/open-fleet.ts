@@ -358,7 +358,7 @@ function transportCounts(
 ): Readonly<Record<string, number>> {
   const counts: Record<string, number> = {};
   if (transport === undefined) return counts;
-  // Those by reason (drops, losses, errors of the socket) are summed up here; the log names the reasons.
+  // Counters by reason (drops, losses, errors of the socket) are summed up here; the log names the reasons.
   for (const [name, value] of Object.entries(transport.stats()) as [
     string,
     number | Record<string, number>,

@@ -50,8 +50,8 @@ export interface Migration {
 }
 
 /**
- * The migration of this gateway, which is loaded when there is something to it: a source in the configuration, a rule
- * among the registers, or somebody who asks. Until then every request is answered here, as it is by a migration without
+ * The migration of this gateway, which is loaded when it is needed: for `migration.source` in the configuration, a rule
+ * among the registers, or somebody who asks. Until then this gateway serves every request itself, as in a migration without
  * rules.
  */
 export function openMigration(parts: MigrationOptions): Migration {
@@ -60,7 +60,7 @@ export function openMigration(parts: MigrationOptions): Migration {
   let loading: Promise<RunningMigration> | undefined;
   const isWanted = (): boolean =>
     settings.source !== undefined || replica.view.tableIndex(Kind.migration) > 0;
-  // Commits may come before the gateway answers clients: what is loaded by then must still hear of the newest steps.
+  // Commits may come before the gateway serves clients: what is loaded by then must still hear of the newest steps.
   let isServing = false;
   const load = (): Promise<RunningMigration> => {
     const isLate = isServing;
@@ -100,7 +100,7 @@ export function openMigration(parts: MigrationOptions): Migration {
       resolve: (secret, queueAs) => {
         if (running !== undefined) return running.access.resolve(secret, queueAs);
         if (loading === undefined) return noAccessControl.resolve(secret);
-        // Something is migrated, as of just now: no request is answered before it is known how.
+        // Something is migrated, as of just now: no request is served before it is known how.
         return loading.then(({ access }) => access.resolve(secret, queueAs));
       },
     },

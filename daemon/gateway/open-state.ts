@@ -109,7 +109,7 @@ export function snapshotDirectory(config: AgentConfig): string {
     : join(config.dataDir, 'snapshots');
 }
 
-/** Where long answers are kept while they are sent. */
+/** Where long responses are kept while they are sent. */
 export function listDirectory(config: AgentConfig): string {
   return config.stateInMemory || config.dataDir === undefined ? tmpdir() : join(config.dataDir, 'lists');
 }

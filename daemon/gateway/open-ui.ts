@@ -16,7 +16,7 @@ export interface UiParts extends Pick<UiOptions, 'mayWrite' | 'onDefect'> {
   readonly access: AccessControl;
 }
 
-/** The pages, where there is something to be shown: a source is configured, or the UI is asked for. */
+/** The pages, where there is something to be shown: `migration.source` is set, or the UI is asked for. */
 export async function openUi(parts: UiParts): Promise<readonly RequestHandler[]> {
   const { config, context, access, mayWrite, onDefect } = parts;
   const { ui, migration, http } = config;

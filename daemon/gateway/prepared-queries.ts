@@ -11,7 +11,7 @@ import type { DatacentersElsewhere } from './open-migration.ts';
 import { askDatacenter } from '../../compat/fleet/other-datacenter.ts';
 import type { Sharing } from '../../compat/sharing/open-sharing.ts';
 
-/** How long another datacenter has for its answer: resolvers wait five seconds for the whole. The value is an estimate. */
+/** How long another datacenter has for its response: resolvers wait five seconds for the whole. The value is an estimate. */
 const answerMsMax = 4000;
 
 /** The execution of prepared queries, with the fleet's other datacenters. */

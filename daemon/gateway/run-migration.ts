@@ -66,7 +66,7 @@ type Handler = (body: unknown, from: string) => Promise<unknown>;
 
 /**
  * Makes the migration of this gateway: what it asks of the gateway is made of the gateway's parts. Nothing runs before
- * `start()`. `isLate`: the gateway answers clients already, and has applied every rule that it has heard of.
+ * `start()`. `isLate`: the gateway serves clients already, and has applied every rule that it has heard of.
  */
 export function makeMigration(parts: MigrationParts, isLate: boolean): RunningMigration {
   const handlers = new Map<string, Handler>();

@@ -25,7 +25,7 @@ export interface Trial {
   stop(): Promise<void>;
 }
 
-/** Starts the gateway of `grapevine try`: in memory, with one port, and with a source that it only reads. */
+/** Starts the gateway of `grapevine try`: in memory, with one port, and with a Consul that it only reads. */
 export async function startTrial({
   datacenter,
   source,

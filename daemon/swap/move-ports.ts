@@ -42,7 +42,7 @@ export interface MoveOptions {
   readonly force?: boolean;
   readonly undo?: boolean;
   readonly timeoutMs: number;
-  /** Of a container's supervisor. It resolves when the gateway has the ports. */
+  /** Provided by a container's supervisor. It resolves when the gateway has the ports. */
   readonly restartBehind?: (electionHcl: string) => Promise<void>;
 }
 
@@ -225,7 +225,7 @@ async function inspectMove(
   ];
 }
 
-/** Why the gateways allow no restart of Consul here now. An undo must work without them. */
+/** Why the gateways allow no restart of this server's Consul now. An undo must work without them. */
 function gatewaysProblem(files: ServerFiles, isUndo: boolean): Promise<string | undefined> {
   const gateway = apiOf(files, 'gateway');
   return isUndo

@@ -21,7 +21,7 @@ export interface AclOrigin {
   verdicts(secret: string, acl: SourceAcl): Promise<TokenVerdicts>;
 }
 
-/** `addresses`: of Consul, for messages. `staleMsMax`: `acl.max_stale`. */
+/** `addresses`: Consul's addresses, for messages. `staleMsMax`: `acl.max_stale`. */
 export function aclOfSource(consul: Consul, addresses: readonly string[] = [], staleMsMax = 0): AclOrigin {
   const copies = new StaleFallback(consul.forClient, staleMsMax);
   const forVerdicts = { consul, agent: keptAgentSettings(consul), tokens: new SourceTokens(consul) };

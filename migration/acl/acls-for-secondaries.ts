@@ -61,7 +61,7 @@ export class AclsForSecondaries {
   async #create({ token }: ApiRequest, reply: Reply): Promise<Reply> {
     if (reply.status !== 200) return reply;
     const made = JSON.parse(Buffer.from(reply.body).toString()) as { readonly Local?: boolean };
-    // Only the response tells, since the original of a clone may have arrived here after the request.
+    // Only the response tells, since the original of a clone may have arrived at this gateway after the request.
     if (made.Local === true) return reply;
     const fields = Object.entries(made).filter(([name]) => tokenFields.has(name));
     const body = JSON.stringify(Object.fromEntries(fields));

@@ -57,7 +57,7 @@ export function mayList(consul: Pick<Consul, 'ask'>, token: string, prefix: stri
   return isServed(consul, token, `/v1/kv/${encodeKeyPath(prefix)}?keys&separator=/`);
 }
 
-/** Of the names in key rules, those that a request can carry, and a key below each. Current versions refuse a leading slash. */
+/** The names in key rules that a request can carry, and a key below each. Current versions refuse a leading slash. */
 export function keysToAsk(names: ReadonlySet<string>): readonly string[] {
   const all = new Set([unnamed, ...[...names].flatMap((name) => [`${name}${unnamed}`, name])]);
   return [...all].filter((name) => name !== '' && !name.startsWith('/'));

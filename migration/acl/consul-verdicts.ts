@@ -12,7 +12,7 @@ const verdictForm = z.object({
   resource: z.enum([...askedResources, ...plainResources]),
   /** Empty for a resource without names. */
   name: z.string(),
-  /** Of keys also `write-prefix`: deleting the tree below the name; and `list`: a request for that tree is served. */
+  /** For keys also `write-prefix`: deleting the tree below the name; and `list`: a request for that tree is served. */
   access: z.enum(['read', 'write', 'write-prefix', 'list']),
   allowed: z.boolean(),
 });

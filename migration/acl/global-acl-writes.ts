@@ -118,7 +118,7 @@ export class GlobalAclWrites {
     return read.value === '' ? gateway.datacenter : (this.#primary = read.value);
   }
 
-  /** Those that have gateways. The gate `no-other-datacenters` names the others. */
+  /** The secondary datacenters that have gateways. The gate `no-other-datacenters` names the others. */
   async #secondaries(): Promise<readonly string[]> {
     const { consul, gateway } = this.#context;
     const names = [...new Set([...(gateway.wan?.datacenters() ?? []), ...cutOverDatacenters(gateway.view)])];

@@ -112,8 +112,8 @@ export class SourceTokens implements TokenStore {
   }
 
   /**
-   * What a token is granted, as Consul has written it. Null: there is no such token. A request without one ('') has the
-   * default token of the asked agent there, and the anonymous token here, so it gets the grants of both.
+   * What a token is granted, as Consul has written it. Null: there is no such token. A request without a token ('') has
+   * the asked agent's default token at Consul, and the anonymous token at the gateways, so it gets the grants of both.
    */
   async written(secret: string): Promise<WrittenGrants | null> {
     const secrets = secret === '' ? ['', anonymousSecret] : [secret];

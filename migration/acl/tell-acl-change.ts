@@ -2,7 +2,7 @@ import { aclsTrustedMs } from '../../compat/acl/revocations.ts';
 import { askAll, type CallingGateway } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 
-/** Rule 2 of acl-changes.ts. `ids`: of the tokens, roles, policies or auth methods that have changed. */
+/** Rule 2 of acl-changes.ts. `ids` names the tokens, roles, policies or auth methods that have changed. */
 export async function tellAclChange(gateway: CallingGateway, ids: readonly string[]): Promise<void> {
   const startMs = gateway.clock.monoMs();
   const all = gateway.gateways();

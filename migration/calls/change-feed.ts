@@ -14,7 +14,7 @@ interface Writer {
   gaps: { readonly fromMs: number; toMs: number }[];
   /** When it last told a change, by the fleet's time. */
   changedMs: number;
-  /** The latest calls. `aheadMs`: of its clock, if the link is equally slow both ways. */
+  /** The latest calls. `aheadMs`: how far that gateway's clock is ahead, if the link is equally slow both ways. */
   trips: readonly { readonly roundTripMs: number; readonly aheadMs: number }[];
 }
 

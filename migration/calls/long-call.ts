@@ -6,7 +6,7 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 // may be busy. The call fails early only if membership reports the gateway as gone, or if another process of the gateway replies.
 
 const askEveryMs = 1000;
-/** A busy gateway may need a while to answer. */
+/** A busy gateway may need a while to respond. */
 const answerMsMax = 5000;
 /** How many times in a row membership must report the gateway as failed or gone. A busy gateway can refute a single report. */
 const goneMax = 2;

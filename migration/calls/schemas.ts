@@ -37,7 +37,7 @@ export const peerFactsSchema = z.object({
   hasSource: z.boolean(),
   /** It is on a swapped server whose Consul is down. */
   lacksConsul: z.boolean().optional(),
-  /** Of the copier: Consul was told of all deregistrations below this index. */
+  /** From the copier: Consul was told of all deregistrations below this index. */
   catalogTold: z.number(),
   /** The rules that the gateway has applied. */
   rules: z

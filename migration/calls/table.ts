@@ -458,7 +458,7 @@ export const calls = {
     reply: z.boolean(),
     limitMs: () => 1000,
   }),
-  /** Creates the node of a new host at Consul. Null: it has its own name there. Otherwise the reason why not. */
+  /** Creates the node of a new host at Consul. Null: it has its own name at Consul. Otherwise the reason why not. */
   claimHostName: call({
     topic: 'claim-host-name',
     request: z.object({ node: z.string(), id: z.string(), address: z.string() }),
@@ -545,7 +545,7 @@ export const calls = {
       skippedMs: z.number().nullable(),
       /** How many changes it has made since the cursor, and does not tell. */
       untold: z.int().nonnegative(),
-      /** A gateway that has the logs up to here has the untold changes too. */
+      /** A gateway that has the logs up to these heads has the untold changes too. */
       heads: headsSchema,
       changes: z
         .array(

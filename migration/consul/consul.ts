@@ -4,7 +4,7 @@
 // it for its rate. A caller always learns whether a request without a response was `unsent`, or may have been applied (`unknown`).
 //
 // Mechanism: `Consul` waits for the `RequestBudget`, and hands the request to `SourceProxy`, which has the connections. Short
-// requests, blocking queries and the requests of clients each have their own connections there.
+// requests, blocking queries and the requests of clients each have their own connections to Consul.
 //
 // Invariants:
 // C1. Only requests that a client waits for (`forClient`) bypass the budget. Their number follows the clients' traffic.

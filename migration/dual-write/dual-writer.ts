@@ -11,7 +11,7 @@
 // D2. The transaction checks the term key, so Consul refuses a gateway that has missed a cutover. A write that fits no
 //     transaction, or whose token may not read the term key, needs a lease instead (leased-writes.ts).
 // D3. A failure at the gateway never fails the client's write. The key becomes a repair.
-// D4. If Consul refuses an index that this replica has shown, the key is read there, so that the client's next attempt can succeed.
+// D4. If Consul refuses an index that this replica has shown, the key is read at Consul, so that the client's next attempt can succeed.
 //     After a rollback every index of the gateways is such a one. The write is never sent again with another index.
 
 import { refusalReply } from '../../compat/wire/refusal-reply.ts';
@@ -117,7 +117,7 @@ export class DualWriter {
     this.#tookMs = metrics.histogram('dual.time');
   }
 
-  /** Undefined: the command is no write of keys that could be sent to both sides. `rules`: of its keys. */
+  /** Undefined: the command is no write of keys that could be sent to both sides. `rules`: the phase rules of its keys. */
   write(request: ApiRequest, command: Command, rules: readonly PhaseRule[]): Promise<Reply> | undefined {
     const plan = planWrite(this.#planContext, request, command, rules);
     return plan && this.#tracked(this.#write(plan));
@@ -137,12 +137,12 @@ export class DualWriter {
     return this.#leased.missedStep(rules);
   }
 
-  /** Resolves when no write is under way, and what Consul took is stored here. */
+  /** Resolves when no write is under way, and what Consul took is stored at this gateway. */
   async settled(): Promise<void> {
     while (this.#underWay.size > 0) await Promise.allSettled(this.#underWay);
   }
 
-  /** Writes that clients were told of, that may have changed keys below a prefix, and that are not stored here yet. */
+  /** Writes that clients were told of, that may have changed keys below a prefix, and that are not stored at this gateway yet. */
   unstoredBelow(prefix: string): number {
     return [...this.#unstored.keys()].filter((target) => mayChangeBelow(target, prefix)).length;
   }
@@ -243,7 +243,7 @@ export class DualWriter {
     return { reply, stored: Promise.resolve() };
   }
 
-  /** Stores here what Consul has. */
+  /** Stores at this gateway what Consul has. */
   async #store(plan: WritePlan, written: Written): Promise<void> {
     const { gateway, phases, evidence } = this.#context;
     const sourceMs = gateway.clock.monoMs();

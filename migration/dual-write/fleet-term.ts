@@ -10,7 +10,7 @@ import { calls } from '../calls/table.ts';
 // If the migration token may not use the term keys at Consul, a gateway asks the other gateways whether it has missed a step. No
 // cutover can be under way in that case, since a cutover needs the term keys. So only earlier steps matter.
 
-/** Lets other gateways ask for the term of a rule here. */
+/** Lets other gateways ask this one for the term of a rule. */
 export function serveRuleTerms(
   gateway: ServingGateway,
   phases: Phases,
@@ -28,7 +28,7 @@ export function serveRuleTerms(
 /**
  * - `present`: no gateway knows a later term of the rule, and none has paused its writes for a step;
  * - `stale`: a gateway knows this later one;
- * - `trouble`: not every gateway answered so.
+ * - `trouble`: not every gateway confirmed that.
  */
 export type FleetTerm =
   | { readonly kind: 'present' }

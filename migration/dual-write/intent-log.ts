@@ -5,12 +5,12 @@ import type { GatewayPort } from '../ports/gateway-port.ts';
 import { isTree, keyTarget, mayChangeBelow, pathOf, type WriteTarget } from '../consul/rules/write-target.ts';
 
 /**
- * Why a key is to be read at Consul again, and stored here:
+ * Why a key is to be read at Consul again, and stored at this gateway:
  * - `crash`: a write of it was under way when this gateway ended;
  * - `unknown`: Consul may have taken a write, and did not say so;
  * - `plain`: it was written without a transaction, and could not be read afterwards;
  * - `relay`: Consul has it, and this gateway could not store it;
- * - `asked`: an operator wants it.
+ * - `asked`: an operator has requested it.
  */
 export type RepairCause = (typeof repairCauses)[number];
 export const repairCauses = ['crash', 'unknown', 'plain', 'relay', 'asked'] as const;

@@ -26,7 +26,7 @@ interface UnindexedWrite {
   readonly atMs: number;
 }
 
-/** What this gateway wrote at Consul in the last minutes, and the outcome of writes that it had to look up there. */
+/** What this gateway wrote at Consul in the last minutes, and the outcome of writes that it had to look up at Consul. */
 export class OwnWrites {
   readonly #monoMs: () => number;
   /** By key, ordered by index: one key may have all of them. When the newer writes are many or old, they take the place of the older ones. */

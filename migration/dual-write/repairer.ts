@@ -35,7 +35,7 @@ const backoff = { firstMs: 500, ceilingMs: 60_000 };
 const sleepMsMax = 60_000;
 
 /**
- * Makes the repairs of the intent log: reads each key at Consul, consistently, and stores here what is there. A repair
+ * Makes the repairs of the intent log: reads each key at Consul, consistently, and stores the result at this gateway. A repair
  * names a key and no operation, so it does not matter what happened in between.
  */
 export class Repairer {

@@ -102,7 +102,7 @@ export class TermCheckedTxns {
     return leased.kind === 'done' ? { ...leased, isLeased: true } : leased;
   }
 
-  /** `rules`: those whose term keys the transaction checks. */
+  /** `rules`: the phase rules whose term keys the transaction checks. */
   async #send(plan: TxnPlan, rules: TxnPlan['rules']): Promise<TxnOutcome> {
     const { ops, token } = plan;
     if (ops === undefined) return { kind: 'no-txn' };

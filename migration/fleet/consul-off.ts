@@ -10,7 +10,7 @@ const askEveryMs = 5000;
 
 /**
  * Returns a function that tells whether placeholders can end: everything is final, no session depends on Consul, and for a minute Consul
- * has not responded, or no gateway has had it as its source. Any earlier, a placeholder's end would end sessions, or take its host
+ * has not responded, or no gateway has had it as `migration.source`. Any earlier, a placeholder's end would end sessions, or take its host
  * from clients that still ask Consul. It looks only while it is called.
  */
 export function watchConsulOff(

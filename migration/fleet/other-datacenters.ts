@@ -17,7 +17,7 @@ import {
 import { isFinished, isFinishedWithSessions, lastingSkips } from '../ports/is-over.ts';
 import type { PartContext } from '../ports/parts.ts';
 
-/** How often the WAN pool is looked at, and how often a datacenter is called although nothing has changed here. */
+/** How often the WAN pool is looked at, and how often a datacenter is called although nothing has changed in this one. */
 const [lookMs, callEveryMs] = [1000, 10_000];
 
 /**

@@ -10,9 +10,9 @@ import { Task } from '../../src/kernel/task.ts';
 
 export interface Peer {
   readonly member: GatewayMember;
-  /** As it last answered; undefined: it never did. */
+  /** As it last responded; undefined: it never did. */
   readonly facts: PeerFacts | undefined;
-  /** Why it did not answer the last time; undefined: it did. */
+  /** Why it did not respond the last time; undefined: it did. */
   readonly problem: string | undefined;
 }
 
@@ -114,7 +114,7 @@ export class Peers {
     for (const stop of this.#stops.splice(0)) stop();
   }
 
-  /** Asks all gateways now. Resolves when each has answered, or its time is over. */
+  /** Asks all gateways now. Resolves when each has responded, or its time is over. */
   async ask(): Promise<void> {
     const { hasSource, phases } = this.#options;
     // A fleet that migrates nothing needs no calls.

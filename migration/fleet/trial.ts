@@ -3,7 +3,7 @@ import type { Phase, PhaseRule } from '../../src/state/migration/phases.ts';
 import type { MigrationPart, PartContext, ReplicationControl } from '../ports/parts.ts';
 import { Task } from '../../src/kernel/task.ts';
 
-// A trial (`grapevine try`) is one gateway whose source is read-only. It replicates Consul and compares reads as in `shadow`,
+// A trial (`grapevine try`) is one gateway that only reads from Consul. It replicates Consul and compares reads as in `shadow`,
 // and has none of the parts that write to Consul: clients' writes are forwarded unchanged, and come back by replication.
 
 const lookEveryMs = 100;

@@ -21,7 +21,7 @@ import { nsPerMs, parseGoDuration } from '../../compat/wire/go-duration.ts';
 import { clockText, iso } from '../report/number-text.ts';
 import { phaseRules } from '../../src/state/migration/rules.ts';
 
-// Who still asks Consul after the catalog's cutover. From `final` on, those clients would get frozen answers, and then none.
+// Who still asks Consul after the catalog's cutover. From `final` on, those clients would get frozen responses, and then none.
 //
 // The copier reads the metrics of every server once in each of Consul's intervals. Every DNS query counts, since gateways send none.
 // A read of discovery counts if a server has finished more of them than all gateways together can have sent.
@@ -40,7 +40,7 @@ const answerMsMax = 3000;
 /** The list of members has 300 bytes for each host. */
 const hostsEveryMs = 30_000;
 
-/** Every gateway counts its own reads, and samples Consul if it has a source. */
+/** Every gateway counts its own reads, and samples Consul if it has `migration.source`. */
 export function openConsulClients(
   context: PartContext,
   reading: ConsulContext | undefined,

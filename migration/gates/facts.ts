@@ -77,14 +77,14 @@ export interface GatewayFact {
   readonly without: boolean;
   /** The step of the rule that it has applied; undefined: it did not respond. */
   readonly step: number | undefined;
-  /** Requests under way there that were routed before that step. */
+  /** Requests under way at that gateway that were routed before that step. */
   readonly older: number;
   readonly problem: string | undefined;
 }
 
 export interface AccessFact {
   readonly acl: SourceAcl;
-  /** Whether the migration token may read policies there. */
+  /** Whether the migration token may read policies at Consul. */
   readonly policiesReadable: boolean;
 }
 

@@ -23,7 +23,7 @@ interface ReadsCompared {
   readonly compared: number;
   /** Differences that stayed. */
   readonly persistent: number;
-  /** Those by kind. */
+  /** The persistent differences, by kind. */
   readonly kinds: Readonly<Record<string, number>>;
   readonly transient: number;
   /** Differences that are still looked at. */

@@ -14,7 +14,7 @@ const directWritesShown = 20;
 
 const green = (detail: string): GateFinding => ({ state: 'green', detail });
 const red = (detail: string): GateFinding => ({ state: 'red', detail });
-/** For a failed request to Consul. `migrate run` waits long enough for an election there, and then stops. */
+/** For a failed request to Consul. `migrate run` waits long enough for an election of Consul's leader, and then stops. */
 const redForNow = (detail: string): GateFinding => ({ ...red(detail), waitMs: 15_000 });
 const unknown = (detail: string): GateFinding => ({ state: 'unknown', detail });
 

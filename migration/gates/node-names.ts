@@ -8,7 +8,7 @@ import type { GateFinding } from '../gate.ts';
 import { namingCatalog } from '../ports/naming.ts';
 import { isSharedNode, type OwnNodeFacts } from '../consul/rules/gateway-nodes.ts';
 
-/** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Those that the gateway has registered too are left out. */
+/** Consul's services on nodes that have a gateway's name, as `ID on NODE`. Services that the gateway has registered too are left out. */
 export type HiddenServices = Result<readonly string[], string>;
 
 export async function readHiddenServices({

@@ -105,7 +105,7 @@ export class ConsulEvents {
     return pauseMs;
   }
 
-  /** Consul's list may be empty or filtered, so only its agent tells the time of the next event. Without an answer, the list must do. */
+  /** Consul's list may be empty or filtered, so only its agent tells the time of the next event. Without a response, the list must do. */
   async #learnTime(signal: AbortSignal): Promise<void> {
     const answer = await this.#context.consul.forClient.ask({
       method: 'GET',

@@ -10,7 +10,7 @@ import { lightAgentNode } from '../reverse/rules/wanted-nodes.ts';
 
 /**
  * `force-leave` of a host, for a caller with the permission. A Consul agent and a placeholder are members of Consul, so they must
- * leave there: replication would bring their node back. The gateways drop a light agent and its secret also if Consul fails.
+ * leave Consul's pool: replication would bring their node back. The gateways drop a light agent and its secret also if Consul fails.
  */
 export async function forceLeave(context: ConsulContext, asked: RoutedRequest): Promise<Reply> {
   const atConsul = await leaveConsul(context, asked).catch((error: unknown) => unreachable(errorText(error)));

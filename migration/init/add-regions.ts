@@ -36,7 +36,7 @@ const statusForm = z.object({ Regional: z.boolean().optional() });
 export interface AddedRegions {
   readonly directory: string;
   readonly regions: readonly Region[];
-  /** Those by which the gateway was reached. */
+  /** The flags by which the gateway was reached. */
   readonly flags: readonly string[];
 }
 

@@ -49,7 +49,7 @@ export interface Release {
   readonly name: string;
   readonly namespace: string;
   readonly version: string;
-  /** Of the servers' StatefulSet and Service. */
+  /** The name of the servers' StatefulSet and Service. */
   readonly servers: string;
   readonly values: z.infer<typeof valuesForm>;
 }
@@ -180,7 +180,7 @@ const factors: Readonly<Record<string, number>> = {
   Ti: 2 ** 40,
 };
 
-/** Of a quantity of Kubernetes, such as `100m` or `1.5Gi`. */
+/** The numeric value of a Kubernetes quantity, such as `100m` or `1.5Gi`. */
 function amountOf(quantity: string | number): number {
   return Number.parseFloat(String(quantity)) * (factors[/[a-z]*$/i.exec(String(quantity))?.[0] ?? ''] ?? 1);
 }

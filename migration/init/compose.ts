@@ -50,7 +50,7 @@ export interface ConsulService {
   readonly isServer: boolean;
   /** Where the container has volumes. */
   readonly mounts: readonly string[];
-  /** Of Consul's data, as `100:1000`. */
+  /** The owner of Consul's data, as `100:1000`. */
   readonly user: string;
   readonly hostname: string;
   readonly given: z.infer<typeof projectForm>['services'][string];

@@ -10,14 +10,14 @@ export interface Datacenter {
   readonly site: Site;
 }
 
-/** `datacenters`: those that are migrated in place, the primary first. `wan`: the servers of all datacenters. */
+/** `datacenters`: the datacenters that are migrated in place, the primary first. `wan`: the servers of all datacenters. */
 export interface Federation {
   readonly datacenters: readonly Datacenter[];
   readonly wan: readonly WanServer[];
 }
 
 /**
- * One file for all servers of a datacenter. Each gateway takes the rest from its server's files. `flags`: those by which Consul was
+ * One file for all servers of a datacenter. Each gateway takes the rest from its server's files. `flags`: the flags by which Consul was
  * reached.
  */
 export function inPlace(basis: Basis, flags: readonly string[], federation?: Federation): Way {

@@ -23,7 +23,7 @@ export function pathOf({ directory, datacenter }: GatewayBasis, name: string): s
   return join(directory, datacenter, name);
 }
 
-/** Those that Consul's servers offer to other machines, and HTTPS where hosts insist on TLS. */
+/** The ports that Consul's servers offer to other machines, and HTTPS where hosts insist on TLS. */
 function portsOf(basis: GatewayBasis): Readonly<Record<'http' | 'https', number>> {
   const { fields } = basis;
   if (hasLocalApi(basis)) return { http: Number(fields('HTTPPort')), https: Number(fields('HTTPSPort')) };
@@ -55,7 +55,10 @@ export const certificateKeys = (block: string): object => ({
   [`${block}.key_file`]: 'tls/server-key.pem',
 });
 
-/** With the settings of deploy/fleet and of the server that was asked. No token of that server is copied. `more`: by dotted keys. */
+/**
+ * A gateway's configuration file, with the settings of deploy/fleet and of the server that was asked. No token of that server is copied.
+ * `more`: further settings, by dotted keys.
+ */
 export function gatewayFile(
   basis: GatewayBasis,
   region: Region,
@@ -107,7 +110,7 @@ export function gatewayFile(
   ];
 }
 
-/** `otherPorts`: those on which the present gateways gossip. */
+/** `otherPorts`: the ports on which the present gateways gossip. */
 export function startSteps(
   basis: GatewayBasis,
   fleet: Fleet,

@@ -79,7 +79,7 @@ export interface Verdict {
   readonly lines: readonly string[];
 }
 
-/** `file`: the gateway's. `flags`: those of this run of `migrate init`. */
+/** `file`: the gateway's file. `flags`: the flags of this run of `migrate init`. */
 export async function checkThisServer(
   here: ThisServer | undefined,
   file: string | undefined,

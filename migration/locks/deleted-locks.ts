@@ -5,7 +5,7 @@ const keptMs = 2 * lockDelayMsMax;
 /** Keys that are deleted within such a period leave Consul together. */
 const periodMs = 5000;
 
-/** The keys that clients have deleted and that the keeper still holds at Consul, with when each is deleted there too. */
+/** The keys that clients have deleted and that the keeper still holds at Consul, with when each is deleted at Consul too. */
 export class DeletedLocks {
   readonly #monoMs: () => number;
   /** In the order of their times. */

@@ -28,7 +28,7 @@ const empty = { value: new Uint8Array(), flags: 0n };
 /**
  * Gives the keeper the locks that are first taken in `final`, where Consul may still run and nothing else is replicated to it.
  *
- * No value is written. A key that Consul lacks is created empty, and is removed two minutes after a client has deleted it here.
+ * No value is written. A key that Consul lacks is created empty, and is removed two minutes after a client has deleted it at the gateways.
  * Once the migration is finished, Consul's first failure ends this work without a warning, and a new process does not begin it.
  */
 export class FinalLocks {
@@ -37,11 +37,11 @@ export class FinalLocks {
   readonly #termKeys: TermKeys;
   readonly #deleted: DeletedLocks;
   readonly #task: Task;
-  /** The locks that this process has seen, and whose keys still exist here or were deleted lately. */
+  /** The locks that this process has seen, and whose keys still exist at the gateways or were deleted lately. */
   readonly #known = new Set<string>();
-  /** Those that may have to change at Consul. */
+  /** The locks that may have to change at Consul. */
   readonly #due = new Set<string>();
-  /** Those that Consul has refused. They are tried again while no other key is due. */
+  /** The locks that Consul has refused. They are tried again while no other key is due. */
   readonly #refused = new Set<string>();
   #retryRefusedMs = 0;
   #hasWarnedOfLimit = false;

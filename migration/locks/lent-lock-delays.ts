@@ -41,7 +41,7 @@ export class LentLockDelays {
     return this.#delays.size > 0 && this.#gateway.clock.monoMs() < this.#lastEndMs;
   }
 
-  /** What Consul answers to a command that takes a lock during its delay; undefined for all others. */
+  /** Consul's response to a command that takes a lock during its delay; undefined for all others. */
   refusal(command: Command): CommandOutcome | undefined {
     const runs = (key: string): boolean => this.#gateway.clock.monoMs() < (this.#delays.get(key)?.endMs ?? 0);
     return delayRefusal(

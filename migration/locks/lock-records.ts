@@ -23,9 +23,9 @@ export interface LockRecord {
   readonly isKept: boolean;
   /** The keeper is to take it with the write of its value, which the present batch of keys makes. */
   readonly isInBatch: boolean;
-  /** It was held when reverse replication began. A contender may wait for it at Consul, so its key stays there. */
+  /** It was held when reverse replication began. A contender may wait for it at Consul, so its key stays at Consul. */
   readonly isLasting: boolean;
-  /** Its key was deleted here so long ago that it is to be deleted at Consul. */
+  /** Its key was deleted at the gateways so long ago that it is to be deleted at Consul. */
   readonly isExpired: boolean;
   /** Its `LockIndex` may differ at Consul. */
   readonly isMiscounted: boolean;

@@ -28,7 +28,8 @@ export type LockCheck =
  *   session`, and changes nothing;
  * - the keeper has not taken the lock at Consul yet, where a contender could then get it too.
  *
- * Once both are ruled out for a key, neither returns. The minute counts from when the step arrives here, or from the start of this process.
+ * Once both are ruled out for a key, neither returns. The minute counts from when the step arrives at this gateway, or from the start of
+ * this process.
  */
 export class LocksAfterCutover {
   readonly #context: PartContext;

@@ -41,14 +41,14 @@ const sessionsPerCommit = 128;
 
 /** Handles requests about sessions while keys are migrated. */
 export interface SessionStrategy {
-  /** For `/v1/session/*`. Undefined: this gateway's own routes answer. */
+  /** For `/v1/session/*`. Undefined: this gateway's own routes serve the request. */
   intercept(request: ApiRequest): ProxiedRequest | undefined;
-  /** To be called before a lock is taken here with a session. Resolves once the session is here, if Consul has it. */
+  /** To be called before a lock is taken at the gateways with a session. Resolves once this gateway has the session, if Consul has it. */
   adopt(id: string): Promise<void>;
 }
 
 export interface SessionPairs extends SessionStrategy, MigrationPart<PartsStatus['sessions']> {
-  /** Resolves once every session of Consul has its twin here. Rejects after `waitMs` with a text for people. */
+  /** Resolves once every session of Consul has its twin at this gateway. Rejects after `waitMs` with a text for people. */
   ready(waitMs: number): Promise<void>;
   /**
    * For the write pause of a cutover: gives the session of each lock below the prefix a twin. Resolves to false if Consul no
@@ -63,8 +63,8 @@ export interface SessionPairs extends SessionStrategy, MigrationPart<PartsStatus
 const pauseMs = 1000;
 
 /**
- * Sessions while some locks are at Consul and some are here. Each session of Consul has a *twin* here under the same id,
- * with which locks can be taken here, so that a client sees one session. Consul's TTL and checks decide when a session ends;
+ * Sessions while some locks are at Consul and some are at the gateways. Each session of Consul has a *twin* at the gateways under the same
+ * id, with which locks can be taken at the gateways, so that a client sees one session. Consul's TTL and checks decide when a session ends;
  * its twin ends with it. When the last prefix is `final`, the twins get that TTL and those checks, and Consul is not asked any
  * more.
  *
@@ -215,7 +215,7 @@ class Pairs implements SessionPairs {
     const isId = id !== undefined && sessionIdProblem(id) === undefined;
     const row = isId ? getSession(this.#context.gateway.view, id) : undefined;
     if (row === undefined) return this.#mode === 'here';
-    // Consul does not know a session that was made here.
+    // Consul does not know a session that was made at the gateways.
     if (sessionValue(row).paired !== true) return true;
     // Until a twin has a TTL of its own, the TTL runs at Consul. So only Consul can confirm a renewal.
     return this.#mode === 'here' && action !== 'renew';
@@ -302,7 +302,7 @@ class Pairs implements SessionPairs {
     return waiting === undefined ? 0 : this.#troubled(waiting);
   }
 
-  /** A twin whose check has failed ends, as Consul would end it if it were still there. */
+  /** A twin whose check has failed ends, as Consul would end it if the session were still at Consul. */
   async #replace(session: SessionValue): Promise<void> {
     const outcome = await this.#context.gateway.propose({
       kind: 'session-create',
@@ -393,7 +393,7 @@ class Pairs implements SessionPairs {
   }
 }
 
-/** `node`: of the gateway that writes it. The twin has no TTL and no checks of its own. */
+/** `node`: the node of the gateway that writes the twin. The twin has no TTL and no checks of its own. */
 function twinOf(session: SourceSession, node: string): SessionValue {
   const { id, name, lockDelayNs, behavior, ttl, nodeChecks, serviceChecks } = session;
   return {

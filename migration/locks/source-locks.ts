@@ -67,7 +67,8 @@ const empty: Content = { value: new Uint8Array(), flags: 0n };
  * A key that is first locked after the cutover gets the keeper with the write that replicates it. If a client deletes such a key,
  * it stays at Consul for two minutes, since there may be no end of such keys.
  *
- * Nothing of this is stored. After a restart the kept locks are those that are held here, and those that a sweep finds at Consul.
+ * Nothing of this is stored. After a restart the kept locks are those that are held at the gateways, and those that a sweep finds at
+ * Consul.
  */
 export class SourceLocks {
   readonly #options: SourceLocksOptions;
@@ -102,7 +103,7 @@ export class SourceLocks {
     return this.#locks.get(key).leftBehind.some(isThere);
   }
 
-  /** Whether the key must not be deleted at Consul, which would open its lock there. */
+  /** Whether the key must not be deleted at Consul, which would open its lock at Consul. */
   keeps(key: string): boolean {
     return this.#locks.get(key).isKept;
   }
@@ -322,13 +323,13 @@ export class SourceLocks {
       return { key, lockIndex, isFree: session === '', valueBytes: here?.value.length ?? 0 };
     });
     this.#paused = new Set(pausedLocks(kept));
-    // The keeper takes the kept locks without waiting for other gateways from here on, also after an abort.
+    // The keeper takes the kept locks without waiting for other gateways from now on, also after an abort.
     this.#applied = 'yes';
     this.#aim('prepare', this.#differingKeys());
   }
 
   /**
-   * Begins to give each lock back to its holder. `mayLose`: those that Consul does not accept are freed.
+   * Begins to give each lock back to its holder. `mayLose`: locks that Consul does not accept are freed.
    * @throws Trouble naming a lock whose session Consul does not have
    */
   restore(mayLose: boolean): void {
@@ -366,7 +367,7 @@ export class SourceLocks {
     );
   }
 
-  /** Of all locks, only those of `keys` may differ from the new goal. */
+  /** Only the locks of `keys` may differ from the new goal. */
   #aim(goal: Goal, keys: readonly string[]): void {
     for (const key of this.#locks.keysWhere(({ progress, isLost }) => isLost || progress.state !== 'settled'))
       this.#locks.change(key, { progress: { state: 'settled' }, isLastWrite: false, isLost: false });
@@ -379,7 +380,7 @@ export class SourceLocks {
     return this.#goal === 'prepare' && this.keeps(key) && !this.#paused.has(key) ? 'restore' : this.#goal;
   }
 
-  /** Whether Consul has the lock as it is here, though the write pause has not begun. */
+  /** Whether Consul has the lock as it is at the gateways, though the write pause has not begun. */
   #isRestoredEarly(key: string): boolean {
     return this.#goal === 'prepare' && this.#goalOf(key) === 'restore' && !this.#locks.unsettled.has(key);
   }

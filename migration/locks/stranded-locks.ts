@@ -198,7 +198,7 @@ export class StrandedLocks implements MigrationPart<PartsStatus['strandedLocks']
   }
 }
 
-/** A holder that watches its lock stops within the lock-delay. One that polls, as Patroni does, reads it at least once in a TTL. */
+/** A holder that watches its lock stops within the lock-delay. A holder that polls, as Patroni does, reads it at least once in a TTL. */
 function freeingOf({ lockDelayNs, ttl, behavior }: SourceSession): Freeing {
   const delayMs = Math.min(Math.max(lockDelayNs / 1e6, sessionTtlMs(ttl), noticeMsMin), lockDelayMsMax);
   return { delayMs, deletesKey: behavior === 'delete' };

@@ -7,7 +7,7 @@ import type { SourceSessions } from './source-sessions.ts';
 import { askAll, failuresOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 
-// A gateway that has not heard that a session has moved still renews it at Consul. If its TTL ran here meanwhile, its lock would
+// A gateway that has not heard that a session has moved still renews it at Consul. If its TTL ran at the gateways meanwhile, its lock would
 // get a second holder. So a session moves with its TTL stopped. The TTL starts once every gateway has the moved session, which
 // needs no Consul, or else once the session is destroyed at Consul. The duty is in the session's register, and survives a crash.
 

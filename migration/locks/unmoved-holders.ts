@@ -13,8 +13,8 @@ import type { ConsulContext, PartContext } from '../ports/parts.ts';
 import { type HeldLock, locksBelow, locksOfRule } from './held-locks.ts';
 import { SourceSessions, type SourceSession } from './source-sessions.ts';
 
-// After a cutover the keeper holds the locks at Consul. A holder that still reads there sees that and steps down, and its standbys
-// there never get the lock. So every holder must be known to use a gateway: its session is on the node of a gateway or light agent,
+// After a cutover the keeper holds the locks at Consul. A holder that still reads at Consul sees that and steps down, and its standbys
+// at Consul never get the lock. So every holder must be known to use a gateway: its session is on the node of a gateway or light agent,
 // or a gateway has created or renewed it. The contenders of a semaphore hold one lock each, so they count too.
 
 export interface UnmovedHolders {

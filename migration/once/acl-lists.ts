@@ -133,7 +133,7 @@ interface ReadEachOptions {
   readonly isWhole?: (entry: JsonObject) => boolean;
 }
 
-/** The entries of a list, each read by itself where the list has only a part. One that was deleted meanwhile is left out. */
+/** The entries of a list, each read by itself where the list has only a part. An entry that was deleted meanwhile is left out. */
 export async function readEach(
   source: Requester,
   list: string,

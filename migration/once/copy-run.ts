@@ -131,7 +131,7 @@ export class CopyRun {
     return goAhead;
   }
 
-  /** Queues a record. `predicted` is counted at once, and corrected when the target answers. */
+  /** Queues a record. `predicted` is counted at once, and corrected when the target responds. */
   async send(record: MirrorRecord, predicted: 'copied' | 'deleted' | 'unchanged'): Promise<void> {
     const fill = { records: this.#pending.length, bytes: this.#pendingBytes };
     if (!fitsBatch(fill, record, this.options.recordsPerBatch ?? recordsPerBatchMax)) await this.commit();

@@ -16,15 +16,15 @@ export interface MirrorTarget {
 
 export type MirrorState = {
   readonly source: string;
-  /** 0: nothing was copied from this source yet. */
+  /** 0: nothing was copied from this Consul cluster yet. */
   readonly timeline: number;
   readonly cursors: Readonly<Record<string, string>>;
-  /** The node of the gateway that answers. A copy does not write what is on it. */
+  /** The node of the gateway that responds. A copy does not write what is on it. */
   readonly gatewayNode: string;
   /** The nodes of all gateways of the fleet, that one among them. */
   readonly gatewayNodes: readonly string[];
   readonly datacenter: string;
-  /** Other sources that were copied to this target. */
+  /** Other Consul clusters that were copied to this target. */
   readonly otherSources: readonly string[];
 };
 

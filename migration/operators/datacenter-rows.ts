@@ -93,7 +93,7 @@ function rowFrom(name: string, status: unknown): DatacenterRow {
     servers: gateways.flatMap((each) => each.status?.parts?.server?.address ?? []),
   } as const;
   const skipped = lastingSkips(rest.rules);
-  // What `migrate finish` has refused there, although its steps are made.
+  // What `migrate finish` has refused in that datacenter, although its steps are made.
   const left = [
     ...(skipped.length > 0 ? [`has skipped ${skipped.join(', ')}`] : []),
     ...gateways.flatMap((each) => sessionsProblem(each) ?? []),

@@ -26,7 +26,7 @@ export const hostOrder = z.strictObject({
 
 export interface HostFacts {
   readonly node: string;
-  /** Of the catalog. Null: it has no rule. */
+  /** The phase of the catalog. Null: it has no rule. */
   readonly phase: Phase | null;
   /** Whether the gateways own any keys or the catalog. Release 0.9 leaves it out. */
   readonly ownsData?: boolean;
@@ -45,11 +45,11 @@ export interface HostFacts {
     readonly checks: Readonly<Record<string, string>>;
     /** Whether the gateways can deliver Consul's events. */
     readonly readsEvents: boolean;
-    /** Of the server to which this gateway forwards. Left out: Consul hides them. */
+    /** The settings of the server to which this gateway forwards. Left out: Consul hides them. */
     readonly settings?: ApiSettings | undefined;
     /** What `-keep-node` needs to know. */
     readonly keeping: {
-      /** Of Consul's node of this name. Empty: there is none. */
+      /** The id of Consul's node of this name. Empty: there is none. */
       readonly nodeId: string;
       /** Why the gateways could not take that node over. */
       readonly problems: readonly string[];

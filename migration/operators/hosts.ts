@@ -20,7 +20,7 @@ export function openHostCounts(context: PartContext): () => Promise<HostCounts> 
   const readLeft = async (): Promise<ReplyOf<typeof calls.hostsLeft>> => {
     const agents = consul && (await readUnswapped({ consul }, gateway.view));
     if (agents?.ok !== true) return null;
-    // In place, all servers were swapped before the cutover. One without a gateway was rebuilt, and its clients write at Consul.
+    // In place, all servers were swapped before the cutover. A server without a gateway was rebuilt, and its clients write at Consul.
     const hasLateServers = settings.server !== undefined && phases.catalog?.phase === 'cutover';
     const names = [...agents.value.clients, ...(hasLateServers ? agents.value.servers : [])];
     return { count: names.length, names: names.slice(0, namesMax) };

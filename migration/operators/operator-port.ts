@@ -242,7 +242,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     ),
   };
 
-  /** Endpoints that clients of all gateways used and that are refused here, with how often. */
+  /** Endpoints that clients of all gateways used and that the gateways refuse, with how often. */
   const unsupportedEndpoints = async (): Promise<Readonly<Record<string, number>>> => {
     const sums: Record<string, number> = {};
     const answers = await askAll(gateway, liveGateways(gateway), calls.usedEndpoints, {});

@@ -85,7 +85,7 @@ export interface Plan {
     readonly count: number;
     readonly some: readonly string[];
   }[];
-  /** Endpoints that clients used through the gateways and that are refused here, with how often. */
+  /** Endpoints that clients used through the gateways and that the gateways refuse, with how often. */
   readonly refusedEndpoints: Readonly<Record<string, number>>;
   /** Some hosts that have called each of them. */
   readonly refusedEndpointHosts?: Readonly<Record<string, readonly string[]>> | undefined;

@@ -110,7 +110,7 @@ export async function rehearse(context: ConsulContext, parts: RehearsalParts): P
   }
 }
 
-/** Makes a step of the rehearsal. It has no report, and is not rehearsed itself: only gates of gateways and source count. */
+/** Makes a step of the rehearsal. It has no report, and is not rehearsed itself: only the gates about the gateways and Consul count. */
 async function makeStep(
   { gateway }: PartContext,
   coordinator: StepCoordinator,

@@ -60,7 +60,7 @@ export function withZones(
 }
 
 /**
- * The next step toward a phase; undefined: all subjects are there. The one that is farthest away moves first, so that no
+ * The next step toward a phase; undefined: all subjects are in that phase. The subject that is farthest away moves first, so that no
  * cutover happens before everything has reached `local-reads`.
  */
 export function nextStep(

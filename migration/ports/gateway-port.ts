@@ -18,7 +18,7 @@ export interface GatewayPort {
   readonly primaryDatacenter?: string | undefined;
   /** The replicated and local registers of this gateway. */
   readonly view: ReadView;
-  /** Resolves when the outcome is durable here, and at the owner if that is another gateway. */
+  /** Resolves when the outcome is durable at this gateway, and at the owner if that is another gateway. */
   propose(command: Command): Promise<CommandOutcome>;
   /** Calls after every commit, with the topics that it touched (src/state/topics.ts). Returns a function that stops it. */
   onCommit(listener: (touched: ReadonlySet<string>) => void): () => void;
@@ -61,7 +61,7 @@ export interface GatewayPort {
 export interface WanPort {
   /** The other datacenters whose gateways have joined and not left, the nearest first. */
   datacenters(): readonly string[];
-  /** Reads paths of the HTTP API at a gateway there. Undefined: none is reachable. */
+  /** Reads paths of the HTTP API at a gateway of that datacenter. Undefined: none is reachable. */
   ask(datacenter: string, token: string): ((path: string) => Promise<Reply>) | undefined;
   /** The transport for calls/calls.ts. Use `askOtherDatacenter`. */
   call(datacenter: string, topic: string, body: unknown, waitMs: number): Promise<unknown>;
@@ -87,9 +87,9 @@ export interface PartMetrics {
   histogram(name: string, labels?: Readonly<Record<string, string>>): (value: number) => void;
 }
 
-/** Consul as it is configured here. */
+/** Consul as it is configured at this gateway. */
 export interface SourceSettings {
-  /** At least one; the first that answers is used. */
+  /** At least one; the first that responds is used. */
   readonly addresses: readonly string[];
   /** The gateway's own; '': none. A reload changes it and `tls`, so keep no copy of either. */
   readonly token: string;

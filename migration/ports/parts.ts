@@ -33,7 +33,7 @@ export interface Phases {
 }
 
 export interface MigrationSettings {
-  /** Undefined: this gateway has no `migration.source`, and refuses requests that Consul would answer. */
+  /** Undefined: this gateway has no `migration.source`, and refuses requests that Consul would serve. */
   readonly source: SourceSettings | undefined;
   /** This gateway's. If omitted: Consul's defaults. */
   readonly autopilot?: Autopilot;

@@ -131,7 +131,7 @@ export function endedRules({ run }: Report): readonly (RuleRef & { readonly phas
   return (run.phases ?? []).filter(({ phase }) => phase === 'cutover' || phase === 'final');
 }
 
-/** `final`: of every rule. Undefined: nothing is cut over, or reads are still compared under some rule. */
+/** `final`: every rule is in that phase. Undefined: nothing is cut over, or reads are still compared under some rule. */
 export function endOf(report: Report): 'cutover' | 'final' | undefined {
   if (endedRules(report).length === 0 || comparedRules(report).length > 0) return undefined;
   return (report.run.phases ?? []).every(({ phase }) => phase === 'final') ? 'final' : 'cutover';

@@ -11,7 +11,7 @@ import type { RunFacts } from './run-facts.ts';
 const differencesMax = 500;
 const clientsMax = 8;
 
-/** One row for each entry and kind of difference, over all gateways. Those that go on come first, then the latest. */
+/** One row for each entry and kind of difference, over all gateways. Ongoing differences come first, then the latest. */
 export function listDifferences(
   parts: readonly EvidencePart[],
   facts: RunFacts,
@@ -150,7 +150,7 @@ const events = [
 /** A cause may be noticed after its effect, but no later than the last re-check. */
 const noticedMs = 30_000;
 
-/** `marks`: of all gateways, the oldest first. */
+/** `marks`: the marks of all gateways, the oldest first. */
 function causeOf({ kind, beganMs }: LastingDifference, marks: readonly Mark[]): Cause | undefined {
   if (kind in causesByKind) return causesByKind[kind];
   for (const { name, from, to, text } of spans) {

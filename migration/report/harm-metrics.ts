@@ -23,10 +23,10 @@ interface Figure {
 const timesMin = 3;
 /** A figure that has risen by this factor is no longer the same, although it is not surely worse. */
 const doubtfulTimesMin = 1.5;
-/** A share of fewer reads is not judged. */
+/** A share that rests on fewer reads than this is not judged. */
 const readsMin = 100;
 
-/** In the order in which they explain each other: a slow link causes lag. */
+/** The figures, in the order in which they explain each other: a slow link causes lag. */
 const figures: readonly Figure[] = [
   {
     name: 'absent-gateways',

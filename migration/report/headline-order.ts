@@ -14,7 +14,7 @@ function gravityOfMetric({ name }: Judged): number {
   return gravities.find(([names]) => names.test(name))?.[1] ?? gravity.late;
 }
 
-/** Sorts the metrics of a diff, whose first worse one makes the headline. Those that `isFirst` chooses come before all others. */
+/** Sorts the metrics of a diff, whose first worse one makes the headline. Metrics that `isFirst` chooses come before all others. */
 export function gravestFirst<T extends Judged>(
   metrics: readonly T[],
   isFirst: (metric: T) => boolean,

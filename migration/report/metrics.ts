@@ -141,7 +141,7 @@ function prefixRows(a: Report, b: Report): readonly Row[] {
     ({ kind, prefix }) => kind !== 'kv' || was?.has(prefix) === is?.has(prefix),
   );
   const names = [...new Set(rows.map(nameOf))];
-  // A single prefix would only repeat the total. Of very many prefixes only the first are judged, which are the worst.
+  // A single prefix would only repeat the total. With very many prefixes, only the first are judged, which are the worst.
   return (names.length < 2 ? [] : names.slice(0, 50)).map((name) => {
     const judge = belowPrefix(({ prefixes }) => prefixes.filter((row) => nameOf(row) === name));
     return [`persistent:${name}`, `lasting differences, ${name}`, judge];

@@ -151,7 +151,7 @@ function withoutEnded(report: Report): Report {
   return { ...report, responses };
 }
 
-/** A gateway that is away counts nothing, while its clients fail. One that is still away has a metric of its own. */
+/** A gateway that is away counts nothing, while its clients fail. A gateway that is still away has a metric of its own. */
 function interruptions(a: Report, b: Report): readonly Judged[] {
   const before = interruptedGateways(a);
   const after = interruptedGateways(b, a).filter((name) => b.coverage.absent?.includes(name) !== true);

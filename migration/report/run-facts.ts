@@ -21,7 +21,7 @@ export interface RunFacts {
     readonly kind: 'current' | 'chosen';
     /** Whether it ends before `atMs`. */
     readonly isPast: boolean;
-    /** Those that concern the report. */
+    /** The restarts that concern the report. */
     readonly restarts: readonly WindowRestart[];
   };
   /** Whether the name of a key or catalog entry is shown in clear. If omitted: none is. */

@@ -10,7 +10,7 @@ const possibleReads = 4;
 
 /**
  * The rate that comparisons have to stay below.
- * A small site would need weeks to show a rate of 10 ppm. There the limit follows its traffic: no more than a few of a window's
+ * A small site would need weeks to show a rate of 10 ppm. At such a site the limit follows its traffic: no more than a few of a window's
  * reads may differ. That is known after one window without a difference, so no gate waits for longer than the operator has set.
  */
 export function wantedRate({ totals, coverage }: Report, limits: GateLimits): number {

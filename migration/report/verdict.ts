@@ -9,7 +9,7 @@ import type { Thresholds } from './thresholds.ts';
 import { wantedRate } from './traffic.ts';
 
 /**
- * Whether clients would get the same answers from the gateways. Zero differences in too few reads is `unknown`, with how
+ * Whether clients would get the same responses from the gateways. Zero differences in too few reads is `unknown`, with how
  * many more reads are needed.
  */
 export function verdictOf(report: Report, thresholds: Thresholds): Report['verdict'] {

@@ -37,7 +37,7 @@ export class CatalogReads {
   readonly #copy: CopyAge;
   readonly #peers: GroupPeers;
   readonly #observer: SourceReplyObserver;
-  /** By request. */
+  /** The comparisons that identical reads share, by `sharedNameOf`. */
   readonly #comparisons: SharedRounds<{ readonly of: CatalogRead; readonly reply: ProxiedReply }>;
   /** The highest index of Consul's catalog that clients have got through this gateway, and when they first got it. */
   #shown = { timeline: 0, index: 0, atMs: -Infinity };
@@ -53,7 +53,7 @@ export class CatalogReads {
   /** Whether the copy serves a read that is not `?consistent`, perhaps after `checked`. */
   serves(asked: RoutedRequest, rule: PhaseRule): boolean {
     if (isStale(asked)) return this.#copy.servesStale([rule], asked.options.maxStaleMs);
-    // A query with Consul's index would return at once. One with this gateway's index waits here, and is checked afterwards.
+    // A query with Consul's index would return at once. A query with this gateway's index waits at this gateway, and is checked afterwards.
     return this.#copy.isCurrent([rule]) && !(hasConsulIndex(asked) && this.#isBehindShown(rule));
   }
 

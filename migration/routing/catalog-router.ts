@@ -75,7 +75,7 @@ export class CatalogRouter {
     });
   }
 
-  /** Changes an entry of a gateway's agent here, and at Consul, where clients may read it next. */
+  /** Changes an entry of a gateway's agent at this gateway, and at Consul, where clients may read it next. */
   #gatewayEntry(asked: RoutedRequest, { here, atSource, isShared }: GatewayEntryRequest): RouteResult {
     const result = serveLocally({ ...asked, request: here });
     const { gateway, proxy, phases } = this.#context;
@@ -158,7 +158,7 @@ export class CatalogRouter {
     await this.#parts.peers.announce((await inTime(gateway.clock, waitMs, relayed)) ?? undefined);
   }
 
-  /** Stores here what Consul holds of the entries that a request changed there. Undefined: it could not. */
+  /** Stores at this gateway what Consul holds of the entries that a request changed at Consul. Undefined: it could not. */
   async #relay(request: ApiRequest, times: WriteTimes): Promise<readonly MirrorRecord[] | undefined> {
     const parsed = decodeJsonBody(request.body);
     if (!parsed.ok) return undefined;

@@ -1,10 +1,10 @@
 // How old this gateway's copy of Consul is, in `local-reads`.
 //
 // Twice a second each gateway asks the copier for its lag, and for the heads of the logs that it has. Once those logs have arrived
-// here, this copy has all that the copier had:
+// at this gateway, this copy has all that the copier had:
 //
 //   10.0 s  the gateway asks. The copier's lag is 0.8 s.
-//   10.1 s  the logs are here, so the copy has all that Consul had at 9.2 s.
+//   10.1 s  the logs have arrived, so the copy has all that Consul had at 9.2 s.
 //   10.4 s  a stale read gets `X-Consul-LastContact: 1200`.
 //
 // Without a new proof the copy just gets older: when replication is paused, Consul is down, or the copier cannot be reached.

@@ -29,7 +29,7 @@ export class DatacenterRouter {
     return proxy === undefined ? this.#source.passUnruled(asked) : this.#source.pass(asked);
   }
 
-  /** Routes `/v1/catalog/datacenters`: those with gateways first, then those that only Consul knows. */
+  /** Routes `/v1/catalog/datacenters`: datacenters with gateways first, then those that only Consul knows. */
   list(asked: RoutedRequest): Routed {
     const { gateway, phases, datacenters } = this.#context;
     const joined = [

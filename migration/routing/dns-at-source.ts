@@ -6,7 +6,10 @@ import type { PartContext } from '../ports/parts.ts';
 import type { SourceAsker } from '../consul/proxy/source-proxy.ts';
 import { ownNodes } from '../consul/rules/gateway-nodes.ts';
 
-/** Reads Consul's catalog for DNS. The node of a gateway or light agent, which Consul knows by another name, is read here. */
+/**
+ * Reads Consul's catalog for DNS. The node of a gateway or light agent, which Consul knows by another name, is read from this gateway's
+ * replica.
+ */
 export async function askSourceForDns(
   context: PartContext,
   source: SourceAsker,

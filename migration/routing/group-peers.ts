@@ -11,7 +11,7 @@ import { compareVersions } from '../../src/crdt/version.ts';
 type Written = RequestOf<typeof calls.written>;
 type Register = Pick<Row, 'kind' | 'key'>;
 
-/** How long a server delays its answer for a write to arrive. After that its reads are checked at Consul until the write is here. */
+/** How long a server delays its response for a write to arrive. After that its reads are checked at Consul until the write has arrived. */
 const arrivalMsMax = 250;
 /** How long reads are checked for a write that does not arrive. Replication from Consul brings it by then. */
 const awaitedMsMax = 5000;
@@ -38,7 +38,7 @@ interface Peer {
  * 3. Writes of earlier phases are not announced. So after a step into `local-reads` a server trusts its copy only when all others
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
  * 4. A server that has made no call of rule 2 for a second no longer trusts its copy, so writes do not wait for it. The reply to
- *    its next call waits in their place. One that still replies is waited for: it may not count this server among its own.
+ *    its next call waits in their place. A server that still replies is waited for: it may not count this server among its own.
  */
 export class GroupPeers {
   readonly #context: PartContext;
@@ -76,7 +76,7 @@ export class GroupPeers {
     void this.#contact.stop();
   }
 
-  /** Whether another server may have acknowledged a write that is not here. */
+  /** Whether another server may have acknowledged a write that this gateway lacks. */
   get mayLackWrites(): boolean {
     return this.#awaited.size > 0 || this.#mayHaveMissedWrites;
   }

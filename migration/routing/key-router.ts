@@ -367,7 +367,7 @@ export class KeyRouter {
 
   /**
    * Whether this gateway serves a read by its own route. Until the cutover it is like a follower of Consul, and serves only stale
-   * reads. A stale blocking query with Consul's index stays at Consul, since it would return at once here.
+   * reads. A stale blocking query with Consul's index stays at Consul, since it would return at once at this gateway.
    */
   #isReadHere(asked: RoutedRequest, { rules, reader, authority }: KeyRouting): boolean {
     if (authority !== 'source') return authority === 'here';
@@ -414,7 +414,7 @@ export class KeyRouter {
   }
 
   /**
-   * A write at Consul that checks the term keys of its rules; in the phases that are dual it is made here, too.
+   * A write at Consul that checks the term keys of its rules; in the phases that are dual it is made at the gateways, too.
    * Undefined: it is only forwarded. `own`: what this gateway's route makes of it.
    */
   #writeGuarded(

@@ -3,7 +3,7 @@ import type { Phases } from '../ports/parts.ts';
 
 export type Side = 'source' | 'here';
 
-/** Which side owns a set of keys, and which side answers reads of them; undefined: each side for some of them. */
+/** Which side owns a set of keys, and which side serves reads of them; undefined: each side for some of them. */
 export interface KeyRouting {
   readonly rules: readonly PhaseRule[];
   readonly authority: Side | undefined;

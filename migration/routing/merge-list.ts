@@ -16,9 +16,9 @@ import type { KeyRow, ReadView, ScannedRow } from '../../src/state/store.ts';
 import { decodedSlices } from '../consul/read/decode-in-slices.ts';
 import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 
-/** Merges Consul's list with the keys here. Both are in the order of their keys, so only a slice of each is in memory. */
+/** Merges Consul's list with this gateway's keys. Both are in the order of their keys, so only a slice of each is in memory. */
 export class ListMerge {
-  /** The highest index of the keys that this gateway answers for. */
+  /** The highest index of the keys that this gateway serves. */
   indexHere = 0;
   /** Whether some of those are left out, since the client may not see them. */
   hidesHere = false;
@@ -47,7 +47,7 @@ export class ListMerge {
     );
     try {
       let next = rows.next();
-      /** Adds the keys here that come before a key of Consul, or all. True: a slice is full first. */
+      /** Adds this gateway's keys that come before a key of Consul, or all. True: a slice is full first. */
       const fillsSlice = (before?: string): boolean => {
         for (; next.done !== true && !list.isSliceFull; next = rows.next()) {
           if (before !== undefined && compareUtf8(next.value.key, before) >= 0) break;

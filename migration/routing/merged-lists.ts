@@ -51,7 +51,7 @@ export class MergedLists {
     return { ...asked, request: await renewed(asked.request) };
   }
 
-  /** `fresh`: of this gateway's part. */
+  /** `fresh`: the freshness of this gateway's part. */
   async list(asked: RoutedRequest, fresh: Fresh, signal: AbortSignal): Promise<Reply> {
     const { request } = asked;
     // Consul's list is buffered before it is merged, because Consul cuts off a response that is read slowly.

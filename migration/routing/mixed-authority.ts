@@ -4,7 +4,10 @@ import type { TxnOp } from '../../src/state/kv/txn.ts';
 import type { Phases } from '../ports/parts.ts';
 import { routingOfKey, type KeyRouting, type Side } from './key-routing.ts';
 
-/** Refuses a transaction whose keys are decided on both sides, and names one of each. `routings`: of each operation. */
+/**
+ * Refuses a transaction whose keys are partly Consul's and partly the gateways', and names one of each. `routings`: the routing of each
+ * operation.
+ */
 export function mixedTxn(ops: readonly TxnOp[], routings: readonly KeyRouting[]): Reply {
   const first = routings[0]?.authority;
   const other = first === undefined ? 0 : routings.findIndex(({ authority }) => authority !== first);

@@ -18,7 +18,7 @@ import { stringOf } from '../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../consul/rules/canonical.ts';
 import { mirrorDigest } from '../consul/rules/digest.ts';
 
-/** The entries of a node as records to store here. Those that cannot be decoded are left to replication. */
+/** The entries of a node as records to store at this gateway. Entries that cannot be decoded are left to replication. */
 export function recordsOf(
   name: string,
   found: SourceNode,

@@ -9,7 +9,7 @@ import { serveLocally, scopesToCheck, type RoutedRequest } from '../../compat/ro
 import { freshnessHeaders } from '../../compat/wire/freshness.ts';
 import { wholeBody } from '../../compat/proxy/bodies.ts';
 
-/** Refuses a request that Consul would answer, at a gateway that has no `migration.source`. `what`: names the request. */
+/** Refuses a request that Consul would serve, at a gateway that has no `migration.source`. `what`: names the request. */
 export function noSource(what: string): Reply {
   return failure(
     500,

@@ -3,7 +3,7 @@ import type { ApiRequest, RouteResult } from '../../compat/wire/http.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { consulIndexMax } from '../consul/rules/consul-index.ts';
 
-/** How a request is answered. Undefined: by this gateway's own route. */
+/** How a request is served. Undefined: by this gateway's own route. */
 export type Routed = RouteResult | ProxiedRequest | undefined;
 
 export function isBlocking({ options }: RoutedRequest): boolean {

@@ -20,7 +20,7 @@ export class SharedRounds<Result> {
     this.#clock = clock;
   }
 
-  /** The `work` of a round's first caller is done. */
+  /** Only the `work` of a round's first caller is run. */
   join(name: string, work: () => Promise<Result>): Promise<Result> {
     const before = this.#latest.get(name);
     if (before?.hasBegun === false) return before.result;

@@ -52,14 +52,14 @@ export class SourcePass {
     return this.#waits.size;
   }
 
-  /** Routes a request that no rule is about: Consul answers it for as long as it owns anything. */
+  /** Routes a request that no rule is about: Consul serves it for as long as it owns anything. */
   passUnruled(asked: RoutedRequest): Routed {
     return this.#ownsAny ? this.pass(asked) : undefined;
   }
 
   /**
-   * `rules`: of what the request reads. `isHere`: whether this gateway answers such a request by now; a query that waits at
-   * Consul is then answered here.
+   * `rules`: the phase rules of what the request reads. `isHere`: whether this gateway serves such a request by now; a query that waits at
+   * Consul is then served by this gateway.
    */
   pass(
     asked: RoutedRequest,

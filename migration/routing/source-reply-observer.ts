@@ -10,7 +10,7 @@ interface Passed {
   readonly reply: ProxiedReply;
 }
 
-/** Reports answers of Consul to clients to the shadow reads, once the clients have them, many at a time. */
+/** Reports responses of Consul to clients to the shadow reads, once the clients have them, many at a time. */
 export class SourceReplyObserver {
   readonly #context: Pick<PartContext, 'gateway' | 'evidence'>;
   readonly #passed: Passed[] = [];

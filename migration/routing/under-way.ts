@@ -32,7 +32,7 @@ export class RequestsUnderWay {
   readonly #requests = new Set<Request>();
   readonly #records = new Map<string, WriteRecord>();
 
-  /** Returns how to say that the request is answered. */
+  /** Returns a function to call once the request has its response. */
   begin(rules: readonly PhaseRule[], targets: readonly WriteTarget[] = []): () => void {
     const request = { rules, targets };
     this.#requests.add(request);

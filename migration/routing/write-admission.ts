@@ -21,7 +21,7 @@ export class WriteAdmission {
   readonly #underWay: RequestsUnderWay;
   readonly #answer: (asked: RoutedRequest) => Promise<Reply>;
 
-  /** `answer`: routes a request from the beginning, and answers it. */
+  /** `answer`: routes a request from the beginning, and serves it. */
   constructor(underWay: RequestsUnderWay, answer: (asked: RoutedRequest) => Promise<Reply>) {
     this.#underWay = underWay;
     this.#answer = answer;

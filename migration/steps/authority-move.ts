@@ -42,7 +42,7 @@ export interface Move {
 export interface MoveActions {
   /** All live gateways, without those that the operator left out. */
   readonly participants: readonly string[];
-  /** Undefined: no gateway copies. */
+  /** Undefined: no gateway replicates from Consul. */
   readonly copier: string | undefined;
   /** Pauses writes at a gateway, or extends the pause that has this id. */
   pause(name: string, id: string, forMs: number): Promise<PauseReply>;

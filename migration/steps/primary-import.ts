@@ -5,8 +5,8 @@ import type { PartContext } from '../ports/parts.ts';
 import type { StepRefusal } from './authority-move.ts';
 
 /**
- * Why a secondary cannot roll back: its Consul replicates ACLs from the primary's Consul, which gets no revocation after the import
- * there. Every gateway of a secondary stores the primary's write pause before that import (../acl/global-acl-writes.ts).
+ * Why a secondary cannot roll back: its Consul replicates ACLs from the primary's Consul, which gets no revocation after the primary's
+ * import. Every gateway of a secondary stores the primary's write pause before that import (../acl/global-acl-writes.ts).
  */
 export async function primaryImportRefusal({
   gateway,

@@ -516,7 +516,7 @@ export class StepCoordinator {
     if (outcome.kind === 'trouble') throw new Error(outcome.why);
   }
 
-  /** The heads of the logs of all participants, once they are here. */
+  /** The heads of the logs of all participants, once this gateway has those logs. */
   async #heads(without: readonly string[]): Promise<readonly LogPosition[]> {
     const { gateway } = this.#context;
     const answers = await Promise.all(

@@ -184,8 +184,8 @@ function decodeCheck(file: GoFields, { checks }: Config): readonly [string, Resu
 }
 
 /**
- * Replaces Consul's registrations, for an agent that is started next. Files that no light agent has taken stay. Of entries from
- * the configuration only the state of TTL checks is written.
+ * Replaces Consul's registrations, for an agent that is started next. Files that no light agent has taken stay. For entries from
+ * the configuration, only the state of TTL checks is written.
  */
 export function writeConsulFiles(config: Config, { services, checks }: Registrations, nowMs: number): void {
   const stale = new Set(

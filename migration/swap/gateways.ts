@@ -73,7 +73,7 @@ export class Gateways {
     return [];
   }
 
-  /** Those that the token may not write, or read. */
+  /** The resources that the token may not write, or read. */
   async denied(
     token: string,
     writes: readonly Write[],

@@ -49,7 +49,7 @@ export interface Sides {
 export interface Inspection {
   readonly findings: readonly Finding[];
   readonly host: Registrations;
-  /** What the checks start with: Consul's result, else that of a run here. */
+  /** What the checks start with: Consul's result, else that of a run by this process. */
   readonly results: Results;
   /** Undefined: the gateways do not tell, or migrate nothing. */
   readonly facts: HostFacts | undefined;

@@ -99,7 +99,7 @@ export function suggestZones(input: LayoutInput): readonly Ownership[] {
   return root === undefined ? [] : delegations(root, rootOwner);
 }
 
-/** The owner of the keys under a prefix. `zones`: of two with one prefix the later counts. */
+/** The owner of the keys under a prefix. `zones`: if two have the same prefix, the later counts. */
 export function ownerOf(zones: readonly Ownership[], prefix: string): string | undefined {
   const around = zones.filter((zone) => prefix.startsWith(zone.prefix));
   return around.toSorted((a, b) => a.prefix.length - b.prefix.length).at(-1)?.owner;
@@ -119,7 +119,7 @@ export function tiedGroups(ties: readonly Tie[], known: readonly string[]): read
   return [...new Set(groupOf.values())].filter(({ size }) => size > 1).map((group) => [...group].toSorted());
 }
 
-/** Of equally good zones, one without other regions' writes in it wins, and then the one with the shorter prefix. */
+/** Among equally good zones, one without other regions' writes in it wins, and then the one with the shorter prefix. */
 function priceOf({ prefix, below }: Node, region: string): number {
   const local = below.get(region) ?? 0;
   const foreignShare = 1 - local / Math.max(1, sumOf(below));

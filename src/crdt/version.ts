@@ -1,7 +1,7 @@
 /**
  * The version of a register. Versions are compared by term, then timeline, then stamp; merge keeps the greater.
  * - `term` rises whenever another gateway, or Consul, becomes the authority of the register;
- * - `timeline` rises when Consul was restored or rebuilt; 0 for values that were written here;
+ * - `timeline` rises when Consul was restored or rebuilt; 0 for values that were written at the gateways;
  * - `stamp` is the hybrid clock of the owner, or Consul's ModifyIndex while Consul is the authority.
  */
 export interface Version {

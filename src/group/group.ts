@@ -144,12 +144,12 @@ export class Group {
     else this.#leading.confirm(done);
   }
 
-  /** `done` gets the seq up to which the leader has merged the log, without a majority's word; undefined if none answers. */
+  /** `done` gets the seq up to which the leader has merged the log, without a majority's word; undefined if none responds. */
   askHead(done: (head: number | undefined) => void): void {
     this.#headQuestions.ask(done);
   }
 
-  /** Returns false if this server does not serve, if a change is under way, or if too few of these seats answer. */
+  /** Returns false if this server does not serve, if a change is under way, or if too few of these seats respond. */
   changeSeats(seats: readonly Seat[]): boolean {
     return this.#leading?.changeSeats(seats) === true;
   }

@@ -68,9 +68,9 @@ export interface Standby {
  *     draft 7, offer it, flush       -->     take 7, flush
  *                                    <--     held 7
  *     merge 7, draft 8, offer it     -->     merge 7, take 8, flush
- *     flush, answer the clients of 7
+ *     flush, respond to the clients of 7
  *
- * Without a next batch the leader answers the clients of 7 at once: a merge needs no flush, since the slot is on disk.
+ * Without a next batch the leader responds to the clients of 7 at once: a merge needs no flush, since the slot is on disk.
  *
  * The leader counts itself as a holder of its slot, because it counts no holders before its own flush has ended.
  */
@@ -120,7 +120,7 @@ export class Leader {
     return this.#server.isChosen ? 0 : this.#server.clock.ms - this.#draftedMs;
   }
 
-  /** Whether a majority has answered so recently that it would not vote for another server yet. Only default reads rely on this. */
+  /** Whether a majority has responded so recently that it would not vote for another server yet. Only default reads rely on this. */
   isUnchallenged(nowMs: number): boolean {
     const ageMs = nowMs - (this.#confirmedAtMs ?? -Infinity);
     return !this.#hasResigned && ageMs < presentMs * this.#server.patience.multiplier;
@@ -331,7 +331,7 @@ export class Leader {
 
   #open(slot: Slot): void {
     const { self, clock } = this.#server;
-    // Who loses its seat by this slot is offered it too, and so learns of that.
+    // A server that loses its seat by this slot is offered the slot too, and so learns of that.
     const seats = seatsOf([...this.#slot.seating, ...slot.seating]).filter(({ id }) => id !== self.id);
     const unheard = {
       first: slot.number,

@@ -28,7 +28,7 @@ export class Spares {
     this.#spares = new Map(seats.map((seat) => [seat.id, this.#spares.get(seat.id) ?? { seat, ...unheard }]));
   }
 
-  /** For how long a spare has answered; undefined if it does not. */
+  /** For how long a spare has responded; undefined if it does not. */
   answeringMs(seatId: string): number | undefined {
     const { clock, presentMs } = this.#server;
     const spare = this.#spares.get(seatId);

@@ -5,7 +5,7 @@ export type Stamp = Brand<number, 'Stamp'>;
 
 /**
  * What one gateway shows as X-Consul-Index and ModifyIndex. Same scale as a `Stamp`, but it belongs to the
- * gateway that answers: never compare indexes of two gateways, or an index with Consul's.
+ * gateway that responds: never compare indexes of two gateways, or an index with Consul's.
  */
 export type GatewayIndex = Brand<number, 'GatewayIndex'>;
 

@@ -39,7 +39,7 @@ export interface FleetClockOptions {
  */
 export class FleetClock {
   readonly #options: FleetClockOptions;
-  /** Of all peers, by node id. */
+  /** The zero of each peer's clock, by node id. */
   readonly #zeros = new Map<string, number>();
   #voters: readonly string[] = [];
   /** The zero of the fleet's time. After a start, the time continues from the last index, which cannot be in the future. */
@@ -84,7 +84,7 @@ export class FleetClock {
     this.#judge(this.#options.nodeId, ownUs, now);
   }
 
-  /** A member has left. One that has failed keeps its vote, so that a gateway that is cut off still notices a jump. */
+  /** A member has left. A member that has failed keeps its vote, so that a gateway that is cut off still notices a jump. */
   forget(nodeId: string): void {
     this.#zeros.delete(nodeId);
     this.#wrong.delete(nodeId);

@@ -143,7 +143,7 @@ export type ConfirmScope =
   /** Whether one session exists: see `SessionSearch`. */
   | { readonly kind: 'session'; readonly id: string };
 
-/** What a machine wants done once the transaction of its inputs is on disk. */
+/** What the caller of a machine must do once the transaction of its inputs is on disk. */
 export type Effect =
   | {
       readonly kind: 'send';
@@ -159,7 +159,7 @@ export type Effect =
   | {
       readonly kind: 'joined';
       readonly token: number;
-      /** How many members answered and let this gateway join. */
+      /** How many members responded and let this gateway join. */
       readonly count: number;
       readonly failures: readonly JoinFailure[];
     }
@@ -170,7 +170,7 @@ export type Effect =
   /** Another gateway claims this one's name or id, or refuses to let it join. */
   | (Extract<SwimEffect, { readonly kind: 'conflict' | 'refused' }> & { readonly pool: Pool })
   | { readonly kind: 'cluster'; readonly id: string }
-  /** Another gateway calls the process around this machine, which answers with the input `call-answer`. */
+  /** Another gateway calls the process around this machine, which responds with the input `call-answer`. */
   | {
       readonly kind: 'called';
       readonly pool: Pool;

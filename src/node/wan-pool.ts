@@ -63,7 +63,7 @@ export class WanPool {
     this.calls.tick(now);
   }
 
-  /** Emits what membership wants done; returns whether there was anything. */
+  /** Emits the effects of membership; returns whether there was anything. */
   drain(): boolean {
     const effects = this.swim.takeEffects();
     for (const each of effects) {

@@ -99,7 +99,7 @@ export class Audit {
     this.#cursor = next ?? startCursor;
   }
 
-  /** Compares a peer's run with the same run here, and answers that they are equal or with the rows here. */
+  /** Compares a peer's run with the same run of this replica, and responds that they are equal, or with this replica's rows. */
   answer(message: AuditAskMessage, from: Endpoint): void {
     const { log, outbox, topology } = this.#options;
     const rows = this.#run(message.from, message.to ?? undefined);
@@ -209,7 +209,7 @@ export class Audit {
       outbox.sendNow(to, 'stream', { kind: 'state-pull', id, by: topology.self.id, from });
   }
 
-  /** Opens a round with a peer; answers where the next run begins (undefined: at the start of all). */
+  /** Opens a round with a peer; returns where the next run begins (undefined: at the start of all). */
   #begin(peerId: string, from: Cursor, hinted: boolean, nowMs: number): Cursor | undefined {
     const { log, outbox, topology, stats } = this.#options;
     const peer = topology.peer(peerId);

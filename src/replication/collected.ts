@@ -1,4 +1,4 @@
-// Who has missed a collected tombstone.
+// What happens when a gateway has missed a collected tombstone.
 //
 // An entry whose tombstone was collected looks superseded. A replica that counted it as seen would keep the deleted register. So
 // each log has a mark, `OriginLog.collectedSeq`, and entries up to it travel only as whole state, which shows what is gone:

@@ -37,7 +37,7 @@ const orderedBytesMax = 512 << 10;
 /** Nothing waits for an older gap. No gateway may have its entries any more. */
 const gapMsMax = 5000;
 
-/** How often deferred entries are tried again when no zone changes. Those that found no room are asked for again then. */
+/** How often deferred entries are tried again when no zone changes. Entries that found no room are asked for again then. */
 const retryEveryMs = 30_000;
 
 /** What became of entries of one origin. */
@@ -126,7 +126,7 @@ export class EntryApplier {
   }
 
   /**
-   * Counts superseded entries as seen, and merges partial ones, where all that overwrote them is here by now. Answers
+   * Counts superseded entries as seen, and merges partial ones, where all that overwrote them has arrived by now. Returns
    * the origins concerned.
    */
   resolveSuperseded(now: Instant): readonly Applied[] {

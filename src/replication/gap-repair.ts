@@ -196,7 +196,7 @@ export class GapRepair {
     // Overwritten entries count only with the later ones. If the peer had to ask for those, they could be overwritten by then too.
     const later = { from: headOf(message.ranges) + 1, to: headOf(existing.seen) };
     if (later.from <= later.to && entries.some(isOverwritten)) add(later);
-    // A want would be repeated before a large answer has crossed a narrow link. A sync waits for its pages.
+    // A `want` message would be repeated before a large response has crossed a narrow link. A sync waits for its pages.
     if (answerBytesMax - room > streamBytesMin && topology.farRegionOf(message.by) !== undefined)
       return offerSync();
     entries.sort((a, b) => a.seq - b.seq);

@@ -110,15 +110,17 @@ export interface ReplicatedLog {
   page(from: Cursor, rowsMax: number, bytesMax: number): Page;
   /**
    * Joins a page of another replica's state, as dotted version vector sets are joined (Preguiça et al., 2012). Takes
-   * over registers that are newer there. Drops registers that the page lacks although `context`, which the other
+   * over registers that are newer in the page. Drops registers that the page lacks although `context`, which the other
    * replica had seen when it read the page, covers their dots: they were deleted, and the tombstone was collected.
    * A deletion beyond a fence is a conflict instead. All pages of one transfer have the same `context`.
-   * Returns how many registers changed here.
+   * Returns how many registers changed in this replica.
    */
   join(page: Page, context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): number;
   /** Counts everything in `context` as seen, once what it stands for is here. */
   adoptContext(context: ReadonlyMap<OriginId, SeqRanges>, now: Instant): void;
-  /** Whole state was joined of a replica with this `collectedBelow` and these marks: what is gone there never came here. */
+  /**
+   * Whole state was joined of a replica with this `collectedBelow` and these marks: what is gone from that replica never reached this one.
+   */
   adoptCollected(below: number, marks: readonly Dot[]): void;
   /** Tombstones with stamps below this may be gone here, as may the registers that they deleted. */
   readonly collectedBelow: number;

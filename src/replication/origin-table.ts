@@ -103,7 +103,7 @@ export class OriginTable {
     return this.#log.originLog(this.originAt(row))?.seen ?? noSeqs;
   }
 
-  /** Updates digests and head after more was seen of an origin; answers the seq up to which nothing is missing. */
+  /** Updates digests and head after more was seen of an origin; returns the seq up to which nothing is missing. */
   refresh(row: number): number {
     const origin = this.originAt(row);
     const seen = this.seen(row);

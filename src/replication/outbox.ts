@@ -8,7 +8,7 @@ import type { ReplicationMessage } from './messages.ts';
 export type TrafficClass = 'write' | 'repair' | 'resync';
 
 /**
- * What replication wants done once the step is on disk.
+ * What the caller of replication must do once the step is on disk.
  * - `send`: send a message over that channel; `bulk` messages may wait behind others;
  * - `behind`: peers know more of this gateway's log than its database does, or know other entries under its seqs. The
  *   database is a restored backup: go on under a new origin before anything else is logged.

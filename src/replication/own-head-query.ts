@@ -28,7 +28,7 @@ export class OwnHeadQuery {
   readonly #outbox: Outbox;
   readonly #startMs: number;
   readonly #answered = new Set<string>();
-  /** Members that have not answered, by node id. */
+  /** Members that have not responded, by node id. */
   readonly #asked = new Map<string, { dueMs: number; tries: number }>();
   #nextMs = Number.POSITIVE_INFINITY;
   /** Whom to ask at the start was chosen. */
@@ -46,7 +46,7 @@ export class OwnHeadQuery {
     return this.#nextMs;
   }
 
-  /** How many members have answered. */
+  /** How many members have responded. */
   get answers(): number {
     return this.#answered.size;
   }
@@ -78,7 +78,7 @@ export class OwnHeadQuery {
     return this.#answered.size > 0 && !this.isAwaiting(counts);
   }
 
-  /** Whether a member that `counts` was asked and has not answered. */
+  /** Whether a member that `counts` was asked and has not responded. */
   isAwaiting(counts: (nodeId: string) => boolean): boolean {
     for (const id of this.#asked.keys()) if (counts(id)) return true;
     return false;

@@ -227,7 +227,7 @@ export class Replication {
     const { origin } = this.#log;
     const head = this.#origins.refresh(this.#origins.row(origin));
     assertRule(2, ('from' in written ? written.to : (written.at(-1)?.seq ?? 0)) <= head);
-    // Who comes later fetches them.
+    // A peer that joins later fetches these entries.
     if (this.#topology.peers.size === 0) return;
     const entries = 'from' in written ? this.#ownLog.read(written) : written;
     if (entries.length === 0) return;
@@ -414,7 +414,7 @@ export class Replication {
     return this.#sync.hasCompared && this.#ownHeadQuery.isComplete(counts);
   }
 
-  /** Whether a member that `counts` was asked how far it knows this gateway's log, and has not answered. */
+  /** Whether a member that `counts` was asked how far it knows this gateway's log, and has not responded. */
   isOwnHeadAwaited(counts: (nodeId: string) => boolean): boolean {
     return this.#ownHeadQuery.isAwaiting(counts);
   }

@@ -47,7 +47,7 @@ export function hasEntriesLostBy(log: ReplicatedLog, { origin, head, stamp }: Lo
 }
 
 /**
- * Whether an entry that came cannot be the one of which these records are left here. Of a partial entry only the
+ * Whether an entry that came cannot be the one of which these records are left here. For a partial entry, only the
  * registers that both sides have can be compared. A peer of 0.9 that has only conflicts left of an entry sends
  * them as if they were all of it. So a missing register proves nothing if both sides have a record with the same stamp of
  * the writer's clock. Consul's index is no such proof: a restored gateway relays it again, beside other records.

@@ -131,7 +131,7 @@ export class StateTransfer {
     return false;
   }
 
-  /** Counts as seen all that the peer had seen; answers the origins concerned. */
+  /** Counts as seen all that the peer had seen; returns the origins concerned. */
   finish(now: Instant): Iterable<OriginId> {
     // Not of this gateway's own log: entries above its head, which only the peer knows, were not written by this run.
     const foreign = new Map(this.#context);
@@ -149,7 +149,7 @@ export class StateTransfer {
   }
 }
 
-/** Undefined stands for the end of all. Of equal cursors it answers the first. */
+/** Undefined stands for the end of all. Among equal cursors it returns the first. */
 function earliest(cursors: readonly (Cursor | undefined)[]): Cursor | undefined {
   return cursors.filter((cursor) => cursor !== undefined).toSorted(compareCursors)[0];
 }

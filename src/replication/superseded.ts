@@ -123,7 +123,7 @@ function bounded(seen: SeqRanges): SeqRanges {
  * Superseded and partial entries that are not counted as seen yet, because what overwrote them may still be on its way.
  *
  * If they counted at once, their registers would show the values from *before* these entries although the log looks
- * complete. A client would not read what it wrote, a consistent read would answer an overwritten value, a new owner
+ * complete. A client would not read what it wrote, a consistent read would return an overwritten value, a new owner
  * would decide on it, and a transaction would show in part.
  *
  * An entry is resolved once everything in its context is seen, or belongs to entries that are resolved with it.
@@ -169,7 +169,7 @@ export class SupersededEntries {
   }
 
   /**
-   * Removes and answers the entries that are resolved. Those that waited too long are removed as well, and so missing. Whole
+   * Removes and returns the entries that are resolved. Entries that waited too long are removed as well, and so missing. Whole
    * ones among them count as resolved, because no peer may be left to send them again.
    */
   takeResolved(now: Instant): ReadonlyMap<OriginId, Resolved> {

@@ -20,14 +20,14 @@ export class SyncSchedule {
     return next;
   }
 
-  /** Of two times for one peer, the earlier counts. */
+  /** If one peer is added with two times, the earlier counts. */
   add(peerId: string, dueMs: number, root: string | undefined): void {
     const existing = this.#byPeer.get(peerId);
     if (existing !== undefined ? existing.dueMs <= dueMs : this.#byPeer.size >= plannedMax) return;
     this.#byPeer.set(peerId, { dueMs, root: root ?? existing?.root });
   }
 
-  /** Removes and answers the sync that has been due for longest; undefined when none is due. */
+  /** Removes and returns the sync that has been due for longest; undefined when none is due. */
   takeDue(nowMs: number): { readonly peerId: string; readonly root: string | undefined } | undefined {
     let first: { readonly peerId: string; readonly planned: Planned } | undefined;
     for (const [peerId, planned] of this.#byPeer) {

@@ -490,7 +490,7 @@ export class Sync {
       });
   }
 
-  /** Of two neighbours that announce at once, the one with the lower id goes on. */
+  /** If two neighbours announce at once, the one with the lower id goes on. */
   #leaveToNeighbour(id: string, logs: readonly OriginId[], nowMs: number): void {
     const { topology } = this.#options;
     const session = this.#session;

@@ -218,7 +218,7 @@ export class TreeBroadcast {
     this.#sendings.set(message.tag, sending);
     for (const receiver of receivers) {
       this.#addTarget(sending, receiver, nowMs, run && this.#flows.to(receiver, run));
-      // The child did not answer lately. Its own children get the entries now, not after another timeout.
+      // The child did not respond lately. Its own children get the entries now, not after another timeout.
       if (run === undefined && this.#isAvoided(receiver, nowMs)) this.#sendPast(sending, receiver, nowMs);
     }
     if (sending.open === 0) this.#sendings.delete(message.tag);
@@ -323,7 +323,7 @@ export class TreeBroadcast {
     else this.#close(sending, target);
   }
 
-  /** Sends the message to the children of a child that does not answer. */
+  /** Sends the message to the children of a child that does not respond. */
   #sendPast(sending: Sending, id: string, nowMs: number): void {
     const { origin } = sending.message;
     for (const child of this.#topology.childrenOf(origin, sending.writerId, id, false)) {

@@ -100,7 +100,7 @@ const tickMsMax = 60_000;
 /**
  * The loop through which all state changes. It takes the inputs that have arrived (commands of clients, messages of
  * other gateways, ticks of the clock), steps the machine with each, and commits them in one transaction (group commit).
- * Only then it answers, sends and notifies: an acknowledged write is on disk, and no crash can undo what other gateways
+ * Only then it responds, sends and notifies: an acknowledged write is on disk, and no crash can undo what other gateways
  * were told.
  *
  * While the disk works, readers are served from the state before the commit. Inputs wait, except for those that the

@@ -4,7 +4,7 @@ import { endpointText } from '../wire/endpoint.ts';
 
 /** The result of one attempt to join. */
 export type JoinAttempt =
-  /** `count`: how many of the endpoints answered. */
+  /** `count`: how many of the endpoints responded. */
   | { readonly kind: 'joined'; readonly count: number }
   /** The addresses name only this gateway itself, as they may when several gateways share a configuration. */
   | { readonly kind: 'self' }

@@ -16,7 +16,7 @@ import { departedText, failedInstances } from './departed-home.ts';
 
 export interface CopyPorts extends SharingPorts, WanPorts, RowLimits {
   readonly wallMs: () => number;
-  /** Whether all known gateways of a datacenter have left. One that has failed may only be cut off. */
+  /** Whether all known gateways of a datacenter have left. A gateway that has failed may only be cut off. */
   readonly hasLeft: (datacenter: string) => boolean;
   readonly propose: (command: Command) => Promise<CommandOutcome>;
 }

@@ -101,7 +101,7 @@ export class CopyWriter {
     const { key, value } = row;
     const problem = rowProblem(view, { feed, facts, valueBytesMax }, row);
     const before = index.digests.get(key);
-    // Of a skipped row only the key is kept, beside an earlier version that may be stored.
+    // Only the key of a skipped row is kept, beside an earlier version that may be stored.
     const bytes =
       problem === undefined ? key.length + value.length : Math.max(key.length, before?.bytes ?? 0);
     const exceeded = allowance.exceededBy({ rows: before ? 0 : 1, bytes: bytes - (before?.bytes ?? 0) });

@@ -35,7 +35,7 @@ interface Served {
   readonly facts: HomeFacts;
   readonly index: FeedIndex;
   readonly changed: Wakeup;
-  /** Postpones its removal. */
+  /** Postpones the removal of the feed. */
   readonly keep: () => void;
 }
 
@@ -71,7 +71,7 @@ export class Home {
   async #watch({ feed, run, isConsistent, waitMs, sum, rows }: Watch): Promise<Watched> {
     const { monoMs, lagMs, confirm, cluster } = this.#ports;
     const arrivedMs = monoMs();
-    // The follower may have seen newer rows at another gateway. Older ones from here would undo deletions and revocations.
+    // The follower may have seen newer rows at another gateway. Older ones from this gateway would undo deletions and revocations.
     const mustConfirm = isConsistent || this.#served.get(this.#nameOf(feed))?.run !== run;
     const problem = mustConfirm ? await confirm(feed) : undefined;
     if (problem !== undefined) throw new Error(`it cannot read ${feedText(feed)} consistently (${problem})`);

@@ -23,7 +23,7 @@ export interface Preview {
 
 type Copy = Pick<Follow, 'home' | 'feed'>;
 
-/** Compares with the home, and writes nothing. Rejects with a text for operators if no gateway there responds. */
+/** Compares with the home, and writes nothing. Rejects with a text for operators if no gateway of the home responds. */
 export async function preview(ports: SharingPorts & WanPorts, copy: Copy): Promise<Preview> {
   const indexNow = async (): Promise<FeedIndex> => {
     const index = new FeedIndex(copiedRows(ports.view, copy), ports.scheduler);

@@ -14,7 +14,7 @@ import { nameCharsMax } from '../state/write-limits.ts';
 import { isPlainMessagePack } from '../wire/plain-messagepack.ts';
 import type { FeedRow } from './messages.ts';
 
-// A follower trusts no row. One that passes here can be read by all code, and is accepted by all gateways of this datacenter.
+// A follower trusts no row. A row that passes these checks can be read by all code, and is accepted by all gateways of this datacenter.
 
 export interface RowLimits {
   /** `limits.kv_max_value_size` of this datacenter. */

@@ -37,8 +37,8 @@ export function collectTombstones(
   command: CollectTombstones,
   dropped: (tombstone: Row) => void,
 ): Collected {
-  // The index stands in for the stamp: it is never below it, and the stamp of a tombstone copied from a source
-  // Consul is a ModifyIndex, which says nothing about the time.
+  // The index stands in for the stamp: it is never below it, and the stamp of a tombstone copied from Consul
+  // is a ModifyIndex, which says nothing about the time.
   const belowIndex = Math.min(command.belowIndex, command.stableStamp ?? Infinity);
   const old = scope.view.tombstones(belowIndex, command.limit);
   for (const { kind, key } of old) {

@@ -41,7 +41,7 @@ const attributionBytesMax = 4 * 1024 * 1024;
 const outputCharsMax = 1000;
 
 /**
- * Collects the changes of keys and checks that a transaction makes, for the histories in `compat/incident`. Those take them after
+ * Collects the changes of keys and checks that a transaction makes, for the histories in `compat/incident`. The histories take them after
  * the commit. Nothing here is stored in the database, or affects what is.
  */
 export class Journal {
@@ -95,7 +95,7 @@ export class Journal {
   #addKey(before: Row | undefined, after: Row, attribution: Attribution | undefined): void {
     const { key, stamp, value } = after;
     const [earlier, beforeStamp] = [before?.value ?? null, before?.stamp ?? 0];
-    // Of a key that one transaction writes twice, other gateways get only the last value.
+    // If one transaction writes a key twice, other gateways get only the last value.
     if (beforeStamp !== stamp) this.#remember(after, attribution);
     // A rollback or a takeover stores equal values again, and Consul confirms that keys are absent.
     const isEqual = earlier && value ? bytesEqual(earlier, value) : earlier === value && stamp < readingMin;

@@ -21,7 +21,7 @@ export function keysBelow(prefix: string): KeyRange {
   return { kind: Kind.kv, from: prefix, to: prefixEnd(prefix) };
 }
 
-/** The pages of a range as it is when the first one is read. Its snapshot is closed when the loop over them ends. */
+/** The pages of a range as it is when the first one is read. The snapshot is closed when the loop over the pages ends. */
 export function scanRows(view: ReadView, range: KeyRange): Generator<readonly ScannedRow[], void, void> {
   return scanOnce(view, range, (snapshot) => snapshot.scan(range.kind, range.from, range.to));
 }
@@ -53,7 +53,7 @@ export function* rowsOf<T>(pages: Iterable<readonly T[]>): Generator<T, void, vo
   for (const page of pages) yield* page;
 }
 
-/** SQLite reads the values of all rows that it passes, also where nobody asks for them: this many bytes at once. */
+/** SQLite reads the values of all rows that it passes, even if nobody asks for them. This limits the bytes that it passes for one page. */
 const passedBytesMax = 512 * 1024;
 
 /** How many rows the next page of a scan has: fewer where values are large. */
@@ -70,7 +70,7 @@ export class PageSize {
     return this.#rows;
   }
 
-  /** `bytes`: of the values of all rows that SQLite passed. */
+  /** `bytes`: the size of the values of all rows that SQLite passed. */
   passed(rows: number, bytes: number): void {
     const fitting = Math.floor((passedBytesMax * rows) / (bytes + 1));
     this.#rows = Math.min(Math.max(fitting, 1), 4 * this.#rows, this.#rowsMax);

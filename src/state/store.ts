@@ -19,7 +19,7 @@ export interface Row extends Version {
   readonly origin: number;
   readonly seq: number;
   /**
-   * How many other registers its log entry had when it was written. Those that are missing were overwritten since.
+   * How many other registers its log entry had when it was written. Registers that are missing were overwritten since.
    */
   readonly beside: number;
   /** Secondary key: a service's name, the session that locks a key, a node's id. A tombstone keeps the last one. */

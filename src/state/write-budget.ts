@@ -41,7 +41,7 @@ export class WriteBudget {
     this.#isOneMessage = isOneMessage;
   }
 
-  /** `existing`: the present row. One that was stored with a longer name can still be changed and deleted. @throws OverLimit */
+  /** `existing`: the present row. A row that was stored with a longer name can still be changed and deleted. @throws OverLimit */
   take(row: Row, existing: Row | undefined): void {
     const hasNewName =
       existing === undefined || (row.ix !== null && row.ix !== existing.ix && row.kind !== Kind.kv);

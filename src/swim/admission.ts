@@ -3,8 +3,8 @@ import type { SwimProfile } from './profile.ts';
 import type { Roster } from './roster.ts';
 
 /**
- * Whether to add a member that is new here. `ageMs`: how long ago it failed or left, if it did.
- * - `ignore`: it is gone, and due to be forgotten, or a living member has its name;
+ * Whether to add a member that is new to this gateway. `ageMs`: how long ago it failed or left, if it did.
+ * - `ignore`: it is gone, and due to be forgotten, or a live member has its name;
  * - `full`: the pool has as many members as there may be.
  */
 export function admission(

@@ -257,7 +257,7 @@ export class SwimCore {
     this.apply(updateOf(raised, false, this.selfId, 0), 'gossip', this.selfId);
   }
 
-  /** An operator's order: a failed member becomes left, or pruned; a suspect does once it fails; a living one stays. */
+  /** An operator's command: a failed member becomes left, or pruned; a suspect does once it fails; a live one stays. */
   forceOut(id: string, prune: boolean): void {
     const member = must(this.roster.get(id));
     if (member.state === 'suspect') {
@@ -265,7 +265,7 @@ export class SwimCore {
     } else if (member.state !== 'alive') this.#out(member, prune, true);
   }
 
-  /** Another gateway has the name of this member, which does not answer at its endpoint. */
+  /** Another gateway has the name of this member, which does not respond at its endpoint. */
   replaced({ facts: { id } }: Member): void {
     const member = this.roster.get(id);
     if (member !== undefined) this.#prune(id, member.incarnation, 0, true);
@@ -423,7 +423,7 @@ export class SwimCore {
     return answer === 'add' && this.refuses(member.facts) === undefined;
   }
 
-  /** Whether a member may have its name: not while another living one has it. One that is gone is pruned for it. */
+  /** Whether a member may have its name: not while another live member has it. A member that is gone is pruned for it. */
   #mayHaveName(member: Member, current: Member | undefined): boolean {
     if (!isLive(member)) return true;
     const key = nameKey(member.facts);
@@ -441,11 +441,11 @@ export class SwimCore {
     return true;
   }
 
-  /** Only the gateway that got the order knows that the member has not left by itself, so that one looks for it. */
+  /** Only the gateway that got the command knows that the member has not left by itself, so that one looks for it. */
   #out(member: Member, prune: boolean, isOwnOrder: boolean): void {
     const { facts, incarnation, factsIncarnation } = member;
     if (isOwnOrder && member.state === 'failed') this.noteRemoved(member, true);
-    // Without a listener the news would wait until the cut ends, and then remove a living member.
+    // Without a listener the news would wait until the cut ends, and then remove a live member.
     const spread = this.roster.liveCount > 1;
     if (prune) this.#prune(facts.id, incarnation, 0, spread);
     else if (member.state !== 'left') {

@@ -6,7 +6,7 @@ import type { RemovedMember } from './removed-members.ts';
 
 /**
  * - `joined`: new, or back after it had left; `returned`: alive after it had failed or was suspect (see `previous`);
- * - `updated`: its facts changed; `suspect`: it does not answer, but still counts as alive;
+ * - `updated`: its facts changed; `suspect`: it does not respond, but still counts as alive;
  * - `failed`, `left`: gone; `forgotten`: no longer listed.
  */
 export type MemberEvent = 'joined' | 'updated' | 'suspect' | 'failed' | 'left' | 'returned' | 'forgotten';
@@ -25,7 +25,7 @@ export type SwimEffect =
       readonly member: Member;
       readonly previous?: Member;
     }
-  /** Two living gateways claim one name, or one id (then `theirs` has the id of `ours`). */
+  /** Two live gateways claim one name, or one id (then `theirs` has the id of `ours`). */
   | {
       readonly kind: 'conflict';
       readonly name: string;

@@ -52,7 +52,7 @@ export interface Member {
 
 /** A member as it is stored on disk. */
 export interface PersistedMember extends Member {
-  /** How long it had been failed or left when it was written, in milliseconds. Absent for living members. */
+  /** How long it had been failed or left when it was written, in milliseconds. Absent for live members. */
   readonly goneForMs?: number;
 }
 

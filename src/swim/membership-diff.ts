@@ -32,7 +32,7 @@ export class MembershipDiff {
     this.#prober = prober;
   }
 
-  /** `theirMembers`: how many the other holds. One that holds few gets everything at once, without a summary. */
+  /** `theirMembers`: how many the other holds. A peer that holds few gets everything at once, without a summary. */
   begin(peer: Endpoint, theirMembers: number): void {
     if (theirMembers * 4 <= this.#core.roster.size) this.#sendMembers(peer, this.#tellableIds());
     else this.#sendSummary(peer);

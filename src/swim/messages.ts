@@ -29,9 +29,9 @@ export interface MemberUpdate {
   /** The incarnation of the facts that the sender holds, also where it does not send them. */
   readonly factsIncarnation: number;
   readonly facts: MemberFacts | null;
-  /** Of a suspicion: id of the member that raised or confirms it. */
+  /** For a suspicion: id of the member that raised or confirms it. */
   readonly by: string | null;
-  /** How long ago the member failed, left or was pruned, in milliseconds; 0 for living ones. */
+  /** How long ago the member failed, left or was pruned, in milliseconds; 0 for live ones. */
   readonly ageMs: number;
 }
 

@@ -59,7 +59,7 @@ export class Prober {
   readonly #relays = new Map<number, Relay>();
   /** Rounds since the last probe. */
   #rounds = 0;
-  /** Since when live members of other regions have not answered directly, by id. */
+  /** Since when live members of other regions have not responded directly, by id. */
   readonly #silentSinceMs = new Map<string, number>();
   /** Probes of other regions that have failed since one was answered. */
   #farFailures = 0;
@@ -101,7 +101,7 @@ export class Prober {
     this.#ping(seq, member, 'packet');
   }
 
-  /** Pings a member of another region in every round, until it answers directly. Its silence raises no suspicion. */
+  /** Pings a member of another region in every round, until it responds directly. Its silence raises no suspicion. */
   doubtLink(member: Member): void {
     const { id } = member.facts;
     if (this.#core.isFar(member) && !this.#silentSinceMs.has(id))

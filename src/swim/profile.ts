@@ -4,7 +4,7 @@ export interface SwimProfile {
   readonly probeIntervalMs: number;
   /** Least time to wait for a direct answer. Members whose measured round trip is longer get more. */
   readonly probeTimeoutMs: number;
-  /** How many others are asked to ping a member that did not answer. */
+  /** How many others are asked to ping a member that did not respond. */
   readonly indirectProbes: number;
   /** A suspicion lasts at least `suspicionMult * log10(N) * probeIntervalMs` … */
   readonly suspicionMult: number;

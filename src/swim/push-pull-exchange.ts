@@ -24,7 +24,7 @@ interface Pending {
 }
 
 /**
- * A gateway with the id or the name of a member that counts as alive: it is admitted if that member does not answer at its
+ * A gateway with the id or the name of a member that counts as alive: it is admitted if that member does not respond at its
  * endpoint.
  */
 interface Claim {
@@ -180,7 +180,7 @@ export class PushPullExchange {
     return holder !== undefined && holder.facts.id !== facts.id && isLive(holder) ? holder : undefined;
   }
 
-  /** A gateway claims the id or the name of a living member: that one moved or was rebuilt, or there are two. */
+  /** A gateway claims the id or the name of a live member: that one moved or was rebuilt, or there are two. */
   #challenge(from: Endpoint, message: PushPull, holder: Member): void {
     const core = this.#core;
     if (this.#claims.size >= claimsMax) {
@@ -202,7 +202,7 @@ export class PushPullExchange {
     this.#prober.ping(seq, id, endpoint, 'stream');
   }
 
-  /** Takes the answer of the old place of a claimed id. False when the ack answers something else. */
+  /** Takes the ack from the old endpoint of a claimed id. False when the ack answers something else. */
   onAck(seq: number, run: number): boolean {
     const core = this.#core;
     const claim = this.#claims.get(seq);

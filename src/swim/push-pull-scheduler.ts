@@ -123,7 +123,7 @@ export class PushPullScheduler {
     this.#begin(endpoint);
   }
 
-  /** No other member is alive: looks for the pool until one answers. */
+  /** No other member is alive: looks for the pool until one responds. */
   reconnect(): void {
     if (this.#reconnectTimer === null) this.#armReconnect(reconnectMsMin);
   }

@@ -20,7 +20,7 @@ export class RestoredMembers {
     return this.#ids.has(id);
   }
 
-  /** Whether any other member has answered since the start. */
+  /** Whether any other member has responded since the start. */
   get hasContact(): boolean {
     return this.#currentFromMs < Infinity;
   }
@@ -48,7 +48,7 @@ export class RestoredMembers {
     this.#compared = true;
   }
 
-  /** Another member does not know this one: nobody is told of it, and it is forgotten if it does not answer either. */
+  /** Another member does not know this one: nobody is told of it, and it is forgotten if it does not respond either. */
   doubt(id: string): void {
     this.#doubted.add(id);
   }
@@ -57,7 +57,7 @@ export class RestoredMembers {
     return this.#doubted.has(id);
   }
 
-  /** The member answered, others told of it, or it was forgotten. */
+  /** The member responded, others told of it, or it was forgotten. */
   endDoubt(id: string): void {
     if (this.#doubted.size > 0) this.#doubted.delete(id);
   }

@@ -13,7 +13,7 @@ export interface Pruned {
 export class Roster {
   readonly #selfId: string;
   readonly #byId = new Map<string, Member>();
-  /** By `nameKey`. Of several members with one name the living one, if any. */
+  /** By `nameKey`. Among several members with one name it has the live one, if any. */
   readonly #idByName = new Map<string, string>();
   readonly #goneSinceMs = new Map<string, number>();
   readonly #failed = new Set<string>();
@@ -145,7 +145,7 @@ export class Roster {
     this.#digest ^= memberHash(id, known.incarnation, 'pruned', 0);
   }
 
-  /** The next of the living others: round robin, in a new random order every round (SWIM §4.3). */
+  /** The next of the other live members: round robin, in a new random order every round (SWIM §4.3). */
   nextToProbe(random: () => number): Member | undefined {
     for (let rounds = 0; rounds < 2; rounds++) {
       while (this.#at < this.#order.length) {

@@ -7,11 +7,11 @@ interface Suspect {
   timer: Timer;
 }
 
-/** An operator ordered that a suspect is forced out once it has failed. */
+/** An operator requested that a suspect be forced out once it has failed. */
 interface ForceOutIntent {
   readonly incarnation: number;
   readonly prune: boolean;
-  /** This gateway got the order, and has not only heard of it. */
+  /** This gateway got the command, and has not only heard of it. */
   readonly isOwnOrder: boolean;
 }
 
@@ -60,7 +60,7 @@ export class Suspicions {
     this.#intents.set(id, intent);
   }
 
-  /** Removes and answers the operator's order for a member, if there is one. */
+  /** Removes and returns the operator's command for a member, if there is one. */
   takeIntent(id: string): ForceOutIntent | undefined {
     const intent = this.#intents.get(id);
     if (intent !== undefined) this.#intents.delete(id);

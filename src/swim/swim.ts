@@ -129,7 +129,7 @@ export class Swim {
 
   /**
    * Serf's RemoveFailedNode: a failed member becomes left; with `prune` all members forget it, also one that had left.
-   * With a suspect this happens once it has failed. A living member stays.
+   * With a suspect this happens once it has failed. A live member stays.
    */
   forceLeave(name: string, prune: boolean, nowMs: number): 'done' | 'unknown' {
     this.#advance(nowMs);
@@ -259,7 +259,7 @@ export class Swim {
 
   /**
    * Sets the time. When the call comes much later than `nextTickMs`, this process was stopped: that time is not
-   * counted, since other members must not be suspected for answers that nobody here could read.
+   * counted, since other members must not be suspected for responses that this process could not read.
    */
   #advance(nowMs: number): void {
     const core = this.#core;

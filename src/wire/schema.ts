@@ -97,7 +97,7 @@ function hexBytes(id: string): Uint8Array {
   return packed;
 }
 
-/** `code`: of a digit or a lower-case letter. */
+/** `code`: the character code of a digit or a lower-case letter. */
 function hexDigit(code: number): number {
   return code <= 0x39 ? code - 0x30 : code - 0x57;
 }

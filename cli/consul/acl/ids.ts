@@ -3,12 +3,12 @@ import { anonymousTokenId } from '../../../src/state/acl/values.ts';
 import { CommandFailure } from '../../../compat/client/failure.ts';
 import type { Api } from '../../../compat/client/api.ts';
 
-/** Where the things of one kind are listed, and how messages name them. */
+/** Where the ACL objects of one kind are listed, and how messages name them. */
 export interface Kind {
   readonly path: string;
   readonly id: 'ID' | 'AccessorID';
   readonly noun: string;
-  /** Names that may stand for the ids of built-in things. */
+  /** Names that may stand for the ids of built-in objects. */
   readonly builtIn?: ReadonlyMap<string, string>;
 }
 
@@ -31,7 +31,7 @@ type Row = Readonly<Record<string, unknown>>;
 
 const idLength = 36;
 
-/** People may give the beginning of an id, where only one begins so. */
+/** People may give the beginning of an id, if only one id begins that way. */
 export async function fullId(api: Api, kind: Kind, beginning: string): Promise<string> {
   const known = beginning.length === idLength ? beginning : kind.builtIn?.get(beginning);
   if (known !== undefined) return known;

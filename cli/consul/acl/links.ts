@@ -27,7 +27,7 @@ export interface NodeIdentity {
   readonly Datacenter: string;
 }
 
-/** What a token or a role links to. Of a command line: undefined for a kind that no flag names. */
+/** What a token or a role links to. When it is read from a command line, a field is undefined for a kind that no flag names. */
 export interface Rights {
   readonly Policies?: readonly Link[] | null | undefined;
   readonly Roles?: readonly Link[] | null | undefined;

@@ -60,7 +60,7 @@ export function addKvImport(parent: Command): void {
   });
 }
 
-/** Joined as paths are, as in Consul: one slash between the parts, and no `.` or `..`. A folder stays one. */
+/** Joined as paths are, as in Consul: one slash between the parts, and no `.` or `..`. A folder keeps its trailing slash. */
 function keyBelow(prefix: string, key: string): string {
   if (prefix === '' && key === '') return '';
   return posix.join(prefix, key).replace(/\/$/, '') + (key.endsWith('/') ? '/' : '');

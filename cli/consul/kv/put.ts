@@ -59,7 +59,7 @@ interface Way {
   refused(key: string): string;
 }
 
-/** Of -cas, -acquire and -release the first counts, as in Consul. */
+/** Only the first of -cas, -acquire and -release counts, as in Consul. */
 function warnOfUnused({ acquire, cas, modifyIndex, release, session }: PutFlags): void {
   if (modifyIndex !== undefined && cas !== true) warnNoEffect('-modify-index', 'it needs -cas');
   if (session !== undefined && acquire !== true && release !== true)

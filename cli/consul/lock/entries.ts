@@ -59,7 +59,7 @@ class UnexpectedStatus extends CommandFailure {
 const retryMs = 2000;
 
 /**
- * Waits as long as `shouldWait` is true of the entries. An answer with status 500 is asked for again, up to `retries` times in
+ * Waits as long as `shouldWait` is true of the entries. A response with status 500 is asked for again, up to `retries` times in
  * a row: the server may be without a leader for a moment, and the lock is still held then.
  */
 export async function untilLost(

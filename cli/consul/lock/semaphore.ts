@@ -75,7 +75,7 @@ export class Semaphore implements Lock {
     return false;
   }
 
-  /** Those that are in and still live. */
+  /** The holders of the semaphore that are still alive. */
   #holdersIn(entries: readonly KvEntry[]): {
     readonly entry: KvEntry | undefined;
     readonly holders: readonly string[];

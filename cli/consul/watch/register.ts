@@ -88,7 +88,7 @@ class Changes {
   readonly #view: View;
   readonly #ended = new AbortController();
   #index = '0';
-  /** The last answer, as text and as data. */
+  /** The last response, as text and as data. */
   #answer: string | undefined;
   #before: Watched | undefined;
 

@@ -15,11 +15,11 @@ export interface WatchFlags {
   readonly type?: string;
 }
 
-/** What a watch reads, and what of the answer it hands to its command. */
+/** What a watch reads, and what of the response it hands to its command. */
 export interface View {
   readonly path: string;
   readonly query?: Readonly<Record<string, string | readonly string[] | undefined>>;
-  /** An answer with status 404 is `null`. `before` is the answer before it. */
+  /** A response with status 404 is `null`. `before` is the response before it. */
   shown(answer: JsonValue, before: JsonValue | undefined): JsonValue;
 }
 

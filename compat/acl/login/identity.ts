@@ -1,6 +1,6 @@
 import type { FilterShape } from '../../filter/filter.ts';
 
-/** Who has logged in, as the rules of an auth method see it. */
+/** The identity that has logged in, as the rules of an auth method see it. */
 export interface Identity {
   /** For `${…}` in names, such as `value.name`. */
   readonly variables: Readonly<Record<string, string>>;
@@ -17,7 +17,7 @@ export interface LoginMethod {
   identify(bearer: string): Promise<Identity>;
 }
 
-/** Asks a server for JSON. `ca`: PEM; '': the machine's own. Rejects unless the answer is 2xx. */
+/** Asks a server for JSON. `ca`: PEM; '': the machine's own. Rejects unless the response is 2xx. */
 export type AskJson = (
   url: string,
   options: { readonly ca: string; readonly token?: string; readonly body?: object },

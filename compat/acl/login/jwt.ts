@@ -131,7 +131,7 @@ async function readKeys(config: MethodConfig, ask: AskJson): Promise<KeySet> {
   return { keys, algorithms: chosen.length > 0 ? chosen : offered };
 }
 
-/** Where an issuer has its keys, and how it signs. One that does not say uses RS256. */
+/** Where an issuer has its keys, and how it signs. An issuer that does not say uses RS256. */
 async function discover(
   issuer: string,
   ca: string,

@@ -32,7 +32,7 @@ function keyPath(key: unknown): string {
   return String(key).replace(/^\//, '').split('/').map(encodeURIComponent).join('/');
 }
 
-/** What the handler gets of an answer: the data of Consul's Go client. `before` is the index that was seen before, if any. */
+/** What the handler gets of a response: the data of Consul's Go client. `before` is the index that was seen before, if any. */
 export function dataOf(type: WatchConfig['type'], answer: JsonValue, before: string | undefined): JsonValue {
   if (type === 'keyprefix' && Array.isArray(answer)) return (answer as readonly JsonObject[]).map(pairOf);
   if (type === 'key' && Array.isArray(answer)) return pairOf((answer as readonly JsonObject[])[0] ?? {});

@@ -9,7 +9,7 @@ import { dataOf, pathOf } from './watch-request.ts';
 import { isSameAcrossStep, type Watched } from '../../watch/across-step.ts';
 import type { IndexStep } from '../../../src/state/migration/rollbacks.ts';
 
-/** The answer of this gateway's own API. */
+/** The response of this gateway's own API. */
 export interface OwnAnswer {
   readonly status: number;
   readonly headers: Readonly<Record<string, string | undefined>>;
@@ -48,7 +48,7 @@ export class Watches {
 
   /**
    * As `replace`, for watches that another agent has run. Data can be told again, but an event must run its handler once. So a watch
-   * of events that runs here already goes on, and a new one skips the events that `isHandled`.
+   * of events that this agent already runs goes on, and a new one skips the events that `isHandled`.
    */
   takeOver(watches: readonly WatchConfig[], isHandled: IsHandled): void {
     this.#start(watches, isHandled);

@@ -37,7 +37,7 @@ export function isOpenedAhead({ code }: ClientError, socket: Socket): boolean {
   return code === 'ERR_HTTP_REQUEST_TIMEOUT' && socket.bytesRead === 0;
 }
 
-/** Whether bytes follow a request with `Connection: close`. As in Go they are ignored, and that request gets its answer. */
+/** Whether bytes follow a request with `Connection: close`. As in Go they are ignored, and that request gets its response. */
 export function followsLastRequest({ code }: ClientError): boolean {
   return code === 'HPE_CLOSED_CONNECTION';
 }
@@ -58,7 +58,7 @@ export function handshakeProblem(
   return [socket.remoteAddress, error.reason ?? error.code].filter(Boolean).join(': ');
 }
 
-/** For a connection above the limit of its client. Newer versions of Consul answer 429, too. */
+/** For a connection above the limit of its client. Newer versions of Consul respond with 429, too. */
 export function tooManyConnectionsAnswer(limit: number): string {
   const body = `This address has ${limit} connections to the gateway: close some, or raise limits.http_max_conns_per_client`;
   return `HTTP/1.1 429 Too Many Requests\r\nContent-Type: text/plain\r\nContent-Length: ${body.length}\r\nConnection: close\r\n\r\n${body}`;

@@ -4,8 +4,8 @@ import type { ProxiedRequest } from '../interceptor.ts';
 import { Pace } from '../response/pace.ts';
 import type { Exchange } from '../exchange.ts';
 
-// A client may end its side of the connection after its request, and still read the answer (RFC 9112, 9.6). A client that has
-// left looks the same until something is written to it. So both get their answer, but neither may keep a query waiting for minutes.
+// A client may end its side of the connection after its request, and still read the response (RFC 9112, 9.6). A client that has
+// left looks the same until something is written to it. So both get their response, but neither may keep a query waiting for minutes.
 // Node's server needs `httpAllowHalfOpen` for this, the only undocumented switch of Node that this project uses.
 
 /** Thousands of clients may leave at once. */

@@ -48,13 +48,13 @@ export interface HttpServerOptions {
   /** Learns how long each request keeps others waiting. */
   readonly stalls?: LoopStalls;
   readonly timeouts?: HttpTimeouts;
-  /** Whether plain requests are answered without Node's HTTP server. Default: true. */
+  /** Whether plain requests are served without Node's HTTP server. Default: true. */
   readonly answersPlain?: boolean;
   /** Whether light agents may open multiplexed connections. Default: false. */
   readonly multiplexes?: boolean;
   /**
    * Sees each request and each CONNECT before anything else does, and resolves with the reason if it is refused. With it, no
-   * request is answered as a plain one.
+   * request is served as a plain one.
    */
   readonly refusalOf?: (req: IncomingMessage) => Promise<string | undefined>;
   /** Learns of requests that cannot be read, and from which address they came. */
@@ -289,7 +289,7 @@ export class HttpServer {
   }
 
   /**
-   * Stops listening, and resolves when all connections are closed. Those that are still open after `graceMs` are
+   * Stops listening, and resolves when all connections are closed. Connections that are still open after `graceMs` are
    * destroyed.
    */
   async close(graceMs: number): Promise<void> {
@@ -419,7 +419,7 @@ export class HttpServer {
       return void socket.destroy();
     }
     this.#options.onUnreadable?.(error, `${socket.remoteAddress}:${socket.remotePort}`);
-    // Nothing may come between the parts of an answer that is on its way.
+    // Nothing may come between the parts of a response that is on its way.
     const isAnswering = !this.#isIdle(socket) && this.#pipelines.get(socket)?.latest.headersSent === true;
     if (socket.writable && !isAnswering) {
       socket.write(clientErrorAnswer(error));
@@ -479,7 +479,7 @@ async function bind(server: TcpServer, address: ListenAddress): Promise<number> 
 const schemeAndHost = /^https?:\/\/[^/?#]*/i;
 
 /**
- * The path and query of a request. Clients whose `http_proxy` names this gateway send a whole URL, which is answered as
+ * The path and query of a request. Clients whose `http_proxy` names this gateway send a whole URL, which is served as
  * one with a path (RFC 9112, 3.2.2).
  */
 function originForm(url: string): string {

@@ -3,7 +3,7 @@ import { escapeHtml, escapePath } from '../request/request-path.ts';
 import { writeReply } from '../response/reply-writer.ts';
 import type { HttpRequest, HttpResponse } from '../exchange.ts';
 
-/** The answer at `/` for every method. Some probes of the port look for it. */
+/** The response at `/` for every method. Some probes of the port look for it. */
 export const frontPage: Reply = { kind: 'reply', status: 200, body: 'Consul Agent', contentType: textType };
 const noEndpoint = failure(404, 'Invalid URL path: not a recognized HTTP API endpoint\n');
 const noApi = failure(

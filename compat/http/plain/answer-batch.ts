@@ -1,11 +1,11 @@
-/** A connection with answers that wait for the batch. */
+/** A connection with responses that wait for the batch. */
 export interface Unsent {
   flush(): void;
 }
 
 /**
- * Sends the answers to the requests of one turn of the event loop together, once all of these were read. A client that the first
- * answer wakes then finds the others there too: waking it for each of them takes longer than making them.
+ * Sends the responses to the requests of one turn of the event loop together, once all of these were read. A client that the first
+ * response wakes then finds the others there too: waking it for each of them takes longer than making them.
  */
 export class AnswerBatch {
   #pending: Unsent[] = [];
@@ -21,7 +21,7 @@ export class AnswerBatch {
   add(connection: Unsent): void {
     this.#pending.push(connection);
     if (this.#isDue) return;
-    // Not a request but a commit or a timer makes these answers.
+    // Not a request but a commit or a timer makes these responses.
     this.#isDue = true;
     void resolved.then(this.#send);
   }

@@ -49,7 +49,7 @@ export class PlainConnections {
     });
   }
 
-  /** Closes the connections as soon as their clients have their answers. */
+  /** Closes the connections as soon as their clients have their responses. */
   close(): void {
     for (const connection of this.#open) connection.close();
   }
@@ -72,10 +72,10 @@ class PlainConnection implements AnswerSink, Unsent {
   /** Called once, at the end of the connection or when Node's server takes it. */
   readonly #onEnd: (isNodes: boolean) => void;
   #silence: NodeJS.Timeout | undefined;
-  /** An answer that waits for the batch. */
+  /** A response that waits for the batch. */
   #unsent: readonly Uint8Array[] | undefined;
   #response: PlainResponse | undefined;
-  /** A request is not answered yet, or its client has not taken the answer. */
+  /** A request is not answered yet, or its client has not taken the response. */
   #isBusy = false;
   #isClosing = false;
 
@@ -97,7 +97,7 @@ class PlainConnection implements AnswerSink, Unsent {
     socket.on('close', this.#onClose);
   }
 
-  /** Closes the connection as soon as its client has its answer. */
+  /** Closes the connection as soon as its client has its response. */
   close(): void {
     this.#isClosing = true;
     this.flush();
@@ -147,7 +147,7 @@ class PlainConnection implements AnswerSink, Unsent {
     this.#socket.unshift(unread);
   };
 
-  /** The client will send no more requests, but may still wait for its answer. */
+  /** The client will send no more requests, but may still wait for its response. */
   readonly #onHalfClose = (): void => {
     clearTimeout(this.#silence);
     endings.run(0, () => this.close());
@@ -175,7 +175,7 @@ class PlainConnection implements AnswerSink, Unsent {
     return next;
   }
 
-  /** After an answer. */
+  /** After a response. */
   #goOn(): void {
     const socket = this.#socket;
     if (this.#isClosing) {

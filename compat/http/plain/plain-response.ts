@@ -5,7 +5,7 @@ import type { HttpResponse } from '../exchange.ts';
 /** Names and values, alternating. */
 type FlatHeaders = readonly string[];
 
-/** An answer as it is sent. */
+/** A response as it is sent. */
 export interface AnswerBytes {
   readonly chunks: readonly Uint8Array[];
   /** Whether the connection ends with it. */
@@ -19,7 +19,7 @@ export interface AnswerSink {
   destroy(): void;
 }
 
-/** The answer to a `PlainRequest`, which is sent in one piece. */
+/** The response to a `PlainRequest`, which is sent in one piece. */
 export class PlainResponse extends EventEmitter implements HttpResponse {
   readonly #sink: AnswerSink;
   #headers = none;
@@ -45,7 +45,7 @@ export class PlainResponse extends EventEmitter implements HttpResponse {
     return this;
   }
 
-  /** Collects the parts of a body. A route that is short as a rule may have a long answer, such as a huge service. */
+  /** Collects the parts of a body. A route that is short as a rule may have a long response, such as a huge service. */
   write(part: string | Uint8Array): boolean {
     (this.#parts ??= []).push(Buffer.from(part));
     return true;
@@ -80,7 +80,7 @@ interface Rendered extends AnswerBytes {
   readonly body: string | Uint8Array;
 }
 
-/** The writers of one commit get the same answer, and so do the clients that one change wakes. */
+/** The writers of one commit get the same response, and so do the clients that one change wakes. */
 let latest: Rendered | undefined;
 
 function bytesOf(status: number, headers: FlatHeaders, body: string | Uint8Array): Rendered {
@@ -109,7 +109,7 @@ function areEqual(a: FlatHeaders, b: FlatHeaders): boolean {
 
 let date: string | undefined;
 
-/** The date is kept for the rest of its second, and the latest answer with it. */
+/** The date is kept for the rest of its second, and the latest response with it. */
 function dateNow(): string {
   if (date !== undefined) return date;
   const now = new Date();

@@ -44,7 +44,7 @@ const checksPath = /^\/v1\/health\/(?:state|checks)\//;
 const executePath = /^\/v1\/query\/[^?]+\/execute(?:\?|$)/;
 const sessionPath = /^\/v1\/session\/(renew|destroy)\/([^?]+)/;
 const narrowing = /[?&](?:tag|filter|node-meta|peer)=|\/connect\//;
-/** A client that asks for such a wait wants its response at once. */
+/** A client that asks for such a wait expects its response at once. */
 const shortWait = /[?&]wait=[\d.]{1,3}[mun]s/;
 const keysPath = '/v1/kv/';
 

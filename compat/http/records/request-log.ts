@@ -23,7 +23,7 @@ export interface RequestFacts {
   readonly url: string;
   /** Address and port of the client. */
   readonly from: string;
-  /** From the request's headers to the end of the answer, as Go formats it: `1.5ms`. */
+  /** From the request's headers to the end of the response, as Go formats it: `1.5ms`. */
   readonly latency: string;
 }
 

@@ -15,7 +15,7 @@ export type BodyOutcome =
   | { readonly kind: 'aborted' };
 
 /**
- * Bodies above the limit are still read to their end, and discarded, up to this size. Most clients read the answer
+ * Bodies above the limit are still read to their end, and discarded, up to this size. Most clients read the response
  * only after they have sent everything; if the connection were closed earlier, they would see a reset and not the
  * reason.
  */

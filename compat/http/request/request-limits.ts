@@ -18,10 +18,10 @@ export interface RequestLimitsOptions {
 /** A bucket holds the requests of this many seconds, as in Consul. */
 const burstSeconds = 10;
 
-/** What Consul's agents answer without their servers, what operators need under overload, and Grapevine's own. */
+/** What Consul's agents serve without their servers, what operators need under overload, and Grapevine's own. */
 const exempt = /^\/v1\/(?:agent\/|status\/|operator\/(?:raft|autopilot)\/|event\/list|snapshot|grapevine\/)/;
 
-/** Consul's answers. Its clients recognize the texts. */
+/** Consul's responses. Its clients recognize the texts. */
 const refusals: Readonly<Record<Access, Reply>> = {
   read: failure(429, 'rate limit exceeded, try again later or against a different server'),
   write: failure(

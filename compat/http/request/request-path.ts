@@ -6,8 +6,8 @@ import { keepingSegments } from '../../wire/key-path.ts';
  *
  * - `redirect`: the path contained `//`, `.` or `..` without escapes. Consul redirects to the cleaned path. Escaped ones, as in
  *   `a%2F%2Fb`, are a part of the name.
- * - `unprintable`: Consul answers 400 with an empty body.
- * - `malformed`: an escape does not decode to UTF-8. Answered with 400.
+ * - `unprintable`: Consul responds with 400 with an empty body.
+ * - `malformed`: an escape does not decode to UTF-8. Refused with 400.
  */
 export type CleanPath =
   | { readonly kind: 'path'; readonly path: string }

@@ -5,7 +5,7 @@ import type { HttpResponse } from '../exchange.ts';
 
 type Observed = Pick<AnsweredRequest, 'status' | 'index' | 'body'>;
 
-/** Tells the interceptor how requests were answered here, after the answer has been sent. */
+/** Tells the interceptor how this gateway responded to requests, after the response has been sent. */
 export class AnswerObservers {
   readonly #observers = new WeakMap<HttpResponse, (answer: Observed) => void>();
 

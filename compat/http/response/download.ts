@@ -4,7 +4,7 @@ import { sendChunks } from './send-chunks.ts';
 import type { HttpResponse } from '../exchange.ts';
 
 /**
- * Sends a long answer at the speed of its reader. If it could not be opened, resolves with the reply to send
+ * Sends a long response at the speed of its reader. If it could not be opened, resolves with the reply to send
  * instead; rejects if opening threw. If it fails later, closes the connection.
  */
 export async function sendDownload(

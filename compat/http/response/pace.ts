@@ -40,7 +40,7 @@ export class Pace {
 
 const paces = new WeakMap<object, Pace>();
 
-/** The pace of all who are sent this body. Clients of other answers do not wait behind them. */
+/** The pace of all who are sent this body. Clients of other responses do not wait behind them. */
 export function paceOf(body: object): Pace {
   let pace = paces.get(body);
   if (pace === undefined) paces.set(body, (pace = new Pace()));

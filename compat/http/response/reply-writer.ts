@@ -46,7 +46,7 @@ export function writeReply(req: HttpRequest, res: HttpResponse, reply: Reply, he
   else send(res, reply.status, headers, reply.body, byteLength(reply.body));
 }
 
-/** Sends an answer that several clients may share: its bytes and its compressed form are made once. */
+/** Sends a response that several clients may share: its bytes and its compressed form are made once. */
 export function writeShared(
   req: HttpRequest,
   res: HttpResponse,
@@ -129,7 +129,7 @@ function sendStored(
   void form.then((body) => pace.run(streamBytes, () => sendAs(body)));
 }
 
-/** Sends an answer of Consul with its own status and headers only. */
+/** Sends a response of Consul with its own status and headers only. */
 export function writeProxied(res: HttpResponse, passed: ProxiedReply): void {
   const { body } = passed;
   countReply(res, passed.status, body);

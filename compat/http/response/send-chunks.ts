@@ -8,7 +8,7 @@ import type { HttpResponse } from '../exchange.ts';
 export async function sendChunks(res: HttpResponse, body: AsyncIterable<Uint8Array>): Promise<void> {
   const chunks = body[Symbol.asyncIterator]();
   let goOn: (() => void) | undefined;
-  // The body may be waiting for its next chunk, and has to hear that nobody wants it.
+  // The body may be waiting for its next chunk, and has to hear that nobody needs it.
   const stop = (): void => {
     goOn?.();
     chunks.return?.().catch(() => undefined);

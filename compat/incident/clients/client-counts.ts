@@ -2,7 +2,7 @@ import { flat } from '../../../src/kernel/flat-text.ts';
 import type { SavedUsage } from './saved-usage.ts';
 import { addUses, noUses, parentPrefix, rowsMax, tiesMax, type Tie, type Usage, type Uses } from './usage.ts';
 
-/** Who made a request. */
+/** The client that made a request. */
 export interface Client {
   /** An accessor ID, `anonymous` or `(unknown token)`. '': no token applies. */
   readonly token: string;

@@ -28,7 +28,7 @@ export interface UsageRow {
   readonly idleMs?: number | undefined;
 }
 
-/** Prefixes that one request wrote together, so they need one owner. Of `trees` it deleted everything. */
+/** Prefixes that one request wrote together, so they need one owner. The request deleted everything below `trees`. */
 export interface Tie {
   readonly prefixes: readonly string[];
   readonly trees: readonly string[];

@@ -15,9 +15,9 @@ export interface AclPort {
   readonly downPolicy: DownPolicy;
   readonly keyListPolicy: boolean;
   readonly agentTokens: Pick<AgentTokens, 'get' | 'set'>;
-  /** There is no other gateway: nothing can be missing here. */
+  /** There is no other gateway: nothing can be missing at this one. */
   readonly isAlone: boolean;
-  /** Resolves once all is here that any gateway had logged, or with the reason why that is not known. */
+  /** Resolves once this gateway has all that any gateway had logged, or with the reason why that is not known. */
   catchUp(): Promise<string | undefined>;
   /** This gateway is sure to have every change that a gateway of its region has acknowledged. */
   readonly isCurrent: boolean;
@@ -35,7 +35,7 @@ export interface AclPort {
   readonly isComplete: boolean;
   /** This gateway can neither seal nor open secrets. */
   readonly needsServer: boolean;
-  /** The answer of the nearest server. Rejects where there is none. */
+  /** The response of the nearest server. Rejects where there is none. */
   askServer(request: ApiRequest): Promise<Reply>;
   /** The response of the datacenter whose ACLs this one follows. Rejects if there is none. */
   askHome(request: ApiRequest): Promise<Reply>;

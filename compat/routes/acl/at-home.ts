@@ -41,7 +41,7 @@ export async function writtenAtHome(
   return reply;
 }
 
-/** Undefined: it names a token that is not here. */
+/** Undefined: it names a token that this gateway does not have. */
 export function writesGlobal(request: ApiRequest, view: ReadView): boolean | undefined {
   const scope = aclWriteScope(request);
   if (typeof scope === 'string') return scope === 'global';

@@ -80,7 +80,7 @@ async function contentProblem(
 ): Promise<string | undefined> {
   if (rule.authMethod === '') return 'Invalid Binding Rule: no AuthMethod is set';
   const existing = getAcl(view, 'auth-method', rule.authMethod)?.value;
-  // One that was made elsewhere a moment ago is known to the gateway that owns the rule.
+  // An auth method that was made elsewhere a moment ago is known to the gateway that owns the rule.
   if (existing === undefined) return undefined;
   const methods = await acl.loginMethods();
   const opened = methods.open(existing);

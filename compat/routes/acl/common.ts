@@ -55,7 +55,7 @@ function refusalWithout(
   return method === 'GET' ? { ...refusal, headers: unansweredHeaders } : refusal;
 }
 
-/** A handler that takes effect before it answers, so the datacenter is looked at first. */
+/** A handler that takes effect before it responds, so the datacenter is looked at first. */
 export function changing(
   work: (request: ApiRequest, context: RouteContext, acl: AclPort) => Promise<Reply>,
 ): Handler {
@@ -108,7 +108,7 @@ export async function removing(
   }
 }
 
-/** A list. `key` names the request among those of all endpoints, with all that the answer depends on. */
+/** A list. `key` names the request among those of all endpoints, with all that the response depends on. */
 export function listing(
   { query }: ApiRequest,
   key: string,
@@ -153,7 +153,7 @@ export const rootZone = { kind: 'key', key: '' } as const;
 
 /** How one thing is looked up and shown. */
 export interface Shown<T extends AclTable> {
-  /** Names the request among those of all endpoints, with all that the answer depends on. */
+  /** Names the request among those of all endpoints, with all that the response depends on. */
   readonly key: string;
   readonly find: (view: ReadView) => AclEntry<T> | undefined;
   readonly render: (view: ReadView, entry: AclEntry<T>) => JsonValue;
@@ -163,7 +163,7 @@ export interface Shown<T extends AclTable> {
   readonly missingStatus?: 403;
 }
 
-/** One thing. What is missing here may have been made elsewhere a moment ago, so this gateway then catches up first. */
+/** One thing. What is missing locally may have been made elsewhere a moment ago, so this gateway then catches up first. */
 export function showing<T extends AclTable>(
   { query }: ApiRequest,
   { view, acl }: RouteContext,

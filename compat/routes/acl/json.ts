@@ -154,7 +154,7 @@ function grantsJson(view: ReadView, grants: AclGrants, roles: readonly string[] 
   };
 }
 
-/** Names are those of now, so a renamed policy shows its new name everywhere. */
+/** Links show the present names, so a renamed policy shows its new name everywhere. */
 function links(view: ReadView, table: 'policy' | 'role', ids: readonly string[]): readonly JsonObject[] {
   return ids.flatMap((id) => {
     const existing = getAcl(view, table, canonicalSessionId(id));

@@ -133,7 +133,7 @@ async function cloneRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   const { rest: secret, query } = request;
   const existing = findAcl(context.view, 'token', secret);
   const type = existing?.value.legacyType ?? '';
-  // Of the token that was read.
+  // The headers belong to the token that was read.
   const headers = freshHeaders(context.view.tableIndex(Kind.acl));
   if (existing === undefined || type === '') return { ...failure(403, 'Permission denied'), headers };
   const { description: name, legacyRules: rules } = existing.value;
@@ -188,7 +188,7 @@ const routes: readonly Route[] = [
   { path: '/v1/acl/clone/', methods: { PUT: changing(cloneRoute) }, ...write },
   { path: '/v1/acl/destroy/', methods: { PUT: changing(destroyRoute) }, ...write },
   { path: '/v1/acl/list', methods: { GET: listRoute }, ...write, common: 'read' },
-  // Who knows a secret may see what it stands for.
+  // A caller that knows a secret may see what it stands for.
   { path: '/v1/acl/info/', methods: { GET: infoRoute }, guard: needsAclOn, common: 'read', state: 'same' },
   {
     path: '/v1/acl/rules/translate',

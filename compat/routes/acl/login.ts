@@ -90,12 +90,12 @@ async function loginRoute(request: ApiRequest, context: RouteContext, acl: AclPo
   return json(tokenJson(view, made, true), query.has('pretty'));
 }
 
-/** What is missing here may exist, unless this gateway has caught up with the others. */
+/** What is missing locally may exist, unless this gateway has caught up with the others. */
 function missing(problem: string | undefined, reply: Reply): Reply {
   return problem === undefined ? reply : failure(500, `No cluster leader: ${problem}`);
 }
 
-/** Whether a rule, a role or a policy may still be on its way here. */
+/** Whether a rule, a role or a policy may still be on its way to this gateway. */
 function lacksSomething(view: ReadView, bound: readonly Bound[]): boolean {
   const isMissing = ({ type, name }: Bound): boolean =>
     (type === 'role' || type === 'policy') && findAcl(view, type, name) === undefined;

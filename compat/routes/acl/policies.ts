@@ -91,7 +91,7 @@ function contentProblem({ id, name, rules }: AclPolicy, storedName: string | und
   if (!/^[\w-]+\/?[\w-]*$/.test(name)) {
     return invalid("Only alphanumeric characters, a single '/', '-' and '_' are allowed");
   }
-  // What Consul wrote into these before may be more than is parsed here; they cannot be changed anyway.
+  // What Consul wrote into these before may be more than Grapevine parses; they cannot be changed anyway.
   const parsed = builtInPolicies.some((each) => each.id === id) ? undefined : parseRules(rules);
   return parsed?.ok === false ? failure(statusOfRefusal(parsed.error), parsed.error) : undefined;
 }

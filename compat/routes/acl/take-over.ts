@@ -27,7 +27,7 @@ const removable = [
 ] as const;
 
 /**
- * PUT /v1/grapevine/acl/take-over — one part of a Consul's access control lists, as that one answers them. With `DryRun` it only
+ * PUT /v1/grapevine/acl/take-over — one part of a Consul's access control lists, as that Consul's API returns them. With `DryRun` it only
  * says whether they can be taken over.
  */
 async function takeOverRoute(request: ApiRequest, context: RouteContext, acl: AclPort): Promise<Reply> {

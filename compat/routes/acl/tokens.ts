@@ -94,7 +94,7 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
 /** GET /v1/acl/token/self — the caller's own token. It needs no permission, so it is never expanded with rules. */
 function selfRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const { token: secret, caller } = request;
-  // Where nobody can tell now, that is the answer; a token that does not exist is said to be missing.
+  // If the token cannot be resolved now, the response is that error. A token that does not exist is reported as missing.
   if (caller.refusal?.status === 500) return refusalOf(caller) ?? failure(500, '');
   if (secret === '') return failedRead(403, missing);
   // No other gateway is asked about a token that is known to have ended.
@@ -156,7 +156,7 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
   return order.ok ? store(request, context, acl, order.value) : failure(500, order.error);
 }
 
-/** What a body asks for. `id`: of the token to change; '': a new one is made. */
+/** What a body asks for. `id` names the token to change; with '' a new token is made. */
 function orderOf(
   fields: GoFields,
   id: string,

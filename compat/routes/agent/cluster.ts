@@ -50,7 +50,7 @@ function join({ rest: address, query }: ApiRequest, { agent }: AgentRouteContext
   return laterOutcome(agent.cluster.join(address, query.get('wan') !== ''));
 }
 
-/** PUT /v1/agent/leave — answers when the others know, and before the gateway stops. */
+/** PUT /v1/agent/leave — responds when the other members know, and before the gateway stops. */
 function leave({ query }: ApiRequest, { agent: { control } }: AgentRouteContext): RouteResult {
   const checked = query.has('force') ? undefined : control.leaveProblem?.();
   const reply = Promise.resolve(checked).then((problem) =>

@@ -59,7 +59,7 @@ function textReply(status: number, text: string): Reply {
 /** GET /v1/agent/health/service/id/:id — 200, 429 or 503, by the health of one instance of this agent. */
 function healthById(request: ApiRequest, { agent, gateway }: AgentRouteContext): RouteResult {
   const { rest: id, query } = request;
-  // All versions of Consul answer 500 here, though they mean 400.
+  // All versions of Consul respond with 500 in this case, though they mean 400.
   if (id === '') return failure(500, 'Missing serviceID');
   const pretty = query.has('pretty');
   const service = agent.local.services().get(id);

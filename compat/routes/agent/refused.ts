@@ -20,7 +20,7 @@ const roots: AgentHandler = (request, context) => {
   );
 };
 
-/** Endpoints that answer as a Consul without service mesh. */
+/** Endpoints that respond as a Consul without service mesh. */
 export const agentRefusedRoutes: readonly AgentRoute[] = [
   connectRoute('/v1/agent/connect/authorize', 'POST'),
   {

@@ -22,7 +22,7 @@ export function lacksForService(
   return existing && lacks(caller, 'service', 'write', existing.service);
 }
 
-/** A check takes the right on its service, or on this node where it has none. */
+/** A check requires permission on its service, or on this node where it has none. */
 export function lacksForCheck(request: ApiRequest, context: Agent, serviceId: string): Reply | undefined {
   if (serviceId !== '') return lacksForService(request, context, serviceId);
   return lacks(request.caller, 'node', 'write', context.gateway.nodeName);

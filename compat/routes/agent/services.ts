@@ -30,7 +30,7 @@ function listServices(
   return { ...jsonReply(mapJson(entries), query.has('pretty')), ...visible.headers };
 }
 
-/** GET /v1/agent/service/:id — with `?hash=` it blocks until the hash of the answer is another one. */
+/** GET /v1/agent/service/:id — with `?hash=` it blocks until the hash of the response is another one. */
 function readService(request: ApiRequest, context: AgentRouteContext): RouteResult {
   const { monoMs, limits } = context;
   const options = parseReadOptions(request, limits.waits);

@@ -55,7 +55,7 @@ const missingService = failure(400, 'Missing service name');
 const missingNode = failure(400, 'Missing node name');
 
 /**
- * GET /v1/catalog/datacenters — never blocks, as in Consul. With `?cached` the answer has X-Cache, though it is
+ * GET /v1/catalog/datacenters — never blocks, as in Consul. With `?cached` the response has X-Cache, though it is
  * never cached.
  */
 function datacentersRoute({ query }: ApiRequest, { gateway, agent, view }: RouteContext): RouteResult {
@@ -177,7 +177,7 @@ function* selectedCopies(
   return instances;
 }
 
-/** The names are sorted, as Go renders maps. Consul's order of tags is random; here it is that of the instances. */
+/** The names are sorted, as Go renders maps. Consul's order of tags is random; Grapevine's is that of the instances. */
 function renderTags(tagsOf: ReadonlyMap<string, ReadonlySet<string>>): Iterable<string> {
   return each([...tagsOf.keys()].toSorted(compareUtf8), (name) => {
     const tags = [...(tagsOf.get(name) ?? [])].map(renderJsonString);
@@ -217,7 +217,8 @@ function wanted(selection: Selection, { value, node }: Instance): boolean {
 
 /** GET /v1/catalog/node/:node — services by id; `null` for an unknown node. */
 function nodeRoute(request: ApiRequest, context: RouteContext): RouteResult {
-  // Consul looks for the right on the name here, but by the id: a rule for "web" hides its instance "web1".
+  // For this endpoint Consul checks the permission on a service's name, but with the instance's id: a rule for "web" hides its instance
+  // "web1".
   return nodeServices(request, context, { route: 'node', rightOn: 'id', unknown: 'null' }, (services) => {
     const byId = services.toSorted((a, b) => compareUtf8(a.id, b.id));
     return enclosed(
@@ -242,7 +243,7 @@ function nodeServicesRoute(request: ApiRequest, context: RouteContext): RouteRes
 interface NodeForm {
   readonly route: string;
   readonly rightOn: 'id' | 'service';
-  /** The answer for an unknown node. */
+  /** The response for an unknown node. */
   readonly unknown: string;
 }
 
@@ -287,7 +288,7 @@ function nodeServices(
 }
 
 /**
- * The answer of an endpoint of Consul's service mesh, which is always empty here. As in Consul, its index is 1.
+ * The response of an endpoint of Consul's service mesh, which is always empty in Grapevine. As in Consul, its index is 1.
  * Blocking queries wait until their time is over.
  */
 export function meshRoute(missing: string): Route['methods'] {

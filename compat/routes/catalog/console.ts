@@ -35,7 +35,7 @@ import type { Route } from '../route.ts';
 import { grouped, nodesByKey, scanChecks, type Scanned } from './whole-catalog.ts';
 import { allSessions } from '../../wire/read-scope.ts';
 
-// What the pages of a gateway show, and Consul's own console: many services or nodes in one answer.
+// What the pages of a gateway show, and Consul's own console: many services or nodes in one response.
 
 function keyOf({ caller, query }: ApiRequest, name: string, audience = audienceOf(caller)): string {
   return `console-${name}:${audience}:${query.has('pretty') ? 'pretty' : ''}`;

@@ -29,7 +29,7 @@ import { lacks, Visible } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
 /**
- * GET /v1/coordinate/datacenters — Consul lists the coordinates of its servers; here they are those of the live
+ * GET /v1/coordinate/datacenters — Consul lists the coordinates of its servers; Grapevine lists those of the live
  * gateways. Other datacenters are listed without coordinates, because these are comparable only within one pool.
  */
 function datacentersRoute(request: ApiRequest, { view, gateway, agent }: RouteContext): RouteResult {

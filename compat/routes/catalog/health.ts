@@ -178,7 +178,7 @@ function serviceRoute(request: ApiRequest, context: RouteContext, lookup: Lookup
     const all = yield* finderOf(lookup, context)(view, dependencies, index, service);
     const seen = each(all, (instance) => {
       const { value, node } = instance;
-      // An instance that was not asked for does not make the answer a filtered one.
+      // An instance that was not asked for does not make the response a filtered one.
       const isAsked = matchesTags(selection, value.tags) && matchesMeta(selection, node.value.meta);
       return (isAsked ? visible : new Visible(caller)).seesInstance(value.service, node.value.node)
         ? instance

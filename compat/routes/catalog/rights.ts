@@ -21,7 +21,7 @@ import { failure, type Reply } from '../../wire/http.ts';
 import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/rights.ts';
 
 // A write to the catalog needs `write` on what it names, on what it replaces, and on what it refers to. Consul checks only
-// some of these, so there a token for one service can overwrite the check of another by naming its id.
+// some of these, so in Consul a token for one service can overwrite the check of another by naming its id.
 
 /** The node, and the node that has its id now, which the write renames or deletes. */
 export function writtenByNode(view: ReadView, { node, id }: NodeValue): readonly Written[] {

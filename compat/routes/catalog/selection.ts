@@ -20,12 +20,12 @@ export interface Selection {
   /** The part of `Read.key` for these parameters; '' without any. */
   readonly key: string;
   readonly pretty: boolean;
-  /** Node from which distances are measured; '' if the answer is not sorted. */
+  /** Node from which distances are measured; '' if the response is not sorted. */
   readonly near: string;
   readonly nodeMeta: ReadonlyMap<string, string>;
   /** In lower case; an instance must have all of them. */
   readonly tags: readonly string[];
-  /** Decides by a row's JSON whether it is in the answer; undefined if all are. */
+  /** Decides by a row's JSON whether it is in the response; undefined if all are. */
   readonly keep: RowFilter | undefined;
 }
 
@@ -116,7 +116,7 @@ export function nodeMatcher(
   };
 }
 
-/** A row of an answer as JSON, with the name of its node. */
+/** A row of a response as JSON, with the name of its node. */
 export interface Rendered {
   readonly node: string;
   readonly json: string;

@@ -6,7 +6,7 @@ import type { ScannedRow, Snapshot } from '../../../src/state/store.ts';
 import type { NodeValue } from '../../../src/state/values.ts';
 import { eachLive } from '../../wire/stepped-answer.ts';
 
-// Parts of the answers that read the whole catalog, in a step for each row.
+// Parts of the responses that read the whole catalog, in a step for each row.
 
 export interface Scanned<T> {
   readonly row: ScannedRow;

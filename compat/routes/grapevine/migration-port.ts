@@ -37,7 +37,7 @@ export interface MigrationAnswer {
   readonly isPassing?: boolean | undefined;
 }
 
-/** Reads a path in another datacenter, with the caller's token. Rejects if no gateway there responds. */
+/** Reads a path in another datacenter, with the caller's token. Rejects if no gateway of that datacenter responds. */
 export type AskOtherDatacenter = (datacenter: string, path: string) => Promise<Reply>;
 
 /** The migration as routes use it. It validates parameters and bodies itself, and names to the caller what that one may see. */

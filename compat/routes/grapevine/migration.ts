@@ -34,7 +34,7 @@ function question(what: MigrationQuestion): Handler {
   };
 }
 
-/** A handler for PUT with a JSON object. It answers when the order was carried out or has failed. */
+/** A handler for PUT with a JSON object. It responds when the command was carried out or has failed. */
 function command(what: MigrationCommand): Handler {
   return (request, { migration }: RouteContext): RouteResult => {
     if (migration === undefined) return none;

@@ -143,7 +143,7 @@ function entryOf(
   }
 }
 
-/** Adds Consul's digest to the value if the value that is stored here has another one. */
+/** Adds Consul's digest to the value if the value that this gateway stores has another one. */
 function withSourceDigest<T extends Entry['value']>(
   kind: Exclude<MirrorKindName, 'kv'>,
   value: T,

@@ -10,7 +10,7 @@ import { renderCheck, renderNode, renderNodeService } from '../../wire/catalog-j
 import { isJsonObject, parseJson, type JsonObject } from '../../wire/go-json.ts';
 
 /**
- * Digests by which `grapevine migrate` compares a source with this gateway without transferring values. They are
+ * Digests by which `grapevine migrate` compares Consul with this gateway without transferring values. They are
  * passed in, because both sides must use the same functions.
  */
 export interface MirrorDigest {

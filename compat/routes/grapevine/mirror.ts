@@ -30,15 +30,15 @@ import { lacksForRecords, liveMigrationRefusal } from './mirror-rights.ts';
 import { denied, needsOperator, readsEverything } from '../../acl/rights.ts';
 import type { Route } from '../route.ts';
 
-// Grapevine's own endpoints for `grapevine migrate`: read what is stored here, and apply batches of what a source
-// Consul wrote.
+// Grapevine's own endpoints for `grapevine migrate`: read what is stored at this gateway, and apply batches of what Consul
+// wrote.
 
 const recordsMax = 1024;
 const bodyBytesMax = 8 * 1024 * 1024;
 const pageMax = 1000;
 const sourceLengthMax = 256;
 
-/** GET /v1/grapevine/mirror/state?source= — how far a source was copied. */
+/** GET /v1/grapevine/mirror/state?source= — how far a Consul cluster was copied. */
 function stateRoute({ query, caller }: ApiRequest, context: RouteContext): RouteResult {
   const source = query.get('source');
   const problem = sourceProblem(source);
@@ -89,7 +89,7 @@ function heldRoute(
   return held instanceof Promise ? { kind: 'deferred', reply: held.then(reply) } : reply(held);
 }
 
-/** Entries of the catalog are named by node and id, from which the service does not follow: they take the right on all services. */
+/** Entries of the catalog are named by node and id, from which the service does not follow: they require permission on all services. */
 function mayRead({ rights }: Caller, view: RowView, kind: MirrorKindName, key: string): boolean {
   if (kind === 'kv') return rights.allows('key', key, 'read');
   if (kind === 'node') return rights.allows('node', key, 'read');

@@ -16,7 +16,7 @@ const ref = (name: string): Schema => ({ $ref: `#/components/schemas/${name}` })
 
 const indexes = { CreateIndex: number, ModifyIndex: number };
 
-/** What the answers are made of. Later versions may add fields. */
+/** What the responses are made of. Later versions may add fields. */
 export const components: Readonly<Record<string, Schema>> = {
   KVPair: record(
     {
@@ -91,7 +91,7 @@ export const components: Readonly<Record<string, Schema>> = {
   }),
 };
 
-/** What a GET answers, by the path of its route. */
+/** What a GET returns, by the path of its route. */
 export const answers: Readonly<Record<string, Schema>> = {
   '/v1/kv/': {
     anyOf: [listOf(ref('KVPair')), listOf(text)],

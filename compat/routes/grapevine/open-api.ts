@@ -51,7 +51,7 @@ const otherTypes: Readonly<Record<string, string>> = {
   '/v1/grapevine/snapshot': 'application/x-gzip',
 };
 
-/** Describes the endpoints of a route table in OpenAPI 3.1. Those that are refused are left out. */
+/** Describes the endpoints of a route table in OpenAPI 3.1. Endpoints that are refused are left out. */
 export function openApi(routes: readonly Route[], version: string): Json {
   const served = routes.filter(({ state }) => state === 'same' || state === 'differs');
   return {

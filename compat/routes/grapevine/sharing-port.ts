@@ -24,7 +24,7 @@ export interface CopyRow {
   readonly Home: string;
   readonly Of: Feed['of'];
   readonly Prefix: string;
-  /** Of a copy of services: those that it covers. */
+  /** For a copy of services: the services that it covers. */
   readonly Services: readonly string[];
   /** Null until it has been complete. */
   readonly AgeMs: number | null;

@@ -66,7 +66,7 @@ function zoneNamed(fields: GoFields): string | undefined {
 }
 
 /**
- * PUT /v1/grapevine/zones/delegate `{"Prefix":"eu/","Gateway":"gw-eu-1"}` — answers with the zone once the
+ * PUT /v1/grapevine/zones/delegate `{"Prefix":"eu/","Gateway":"gw-eu-1"}` — responds with the zone once the
  * delegation is durable. `Ready` says whether the new owner accepts writes yet.
  */
 function delegateRoute(request: ApiRequest, { agent }: RouteContext): RouteResult {

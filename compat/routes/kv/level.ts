@@ -25,7 +25,7 @@ export interface LevelQuery {
   readonly after: string;
 }
 
-/** `?keys&separator=`: the names of one level of the tree. Of a name with many keys below it, only the first ones are read. */
+/** `?keys&separator=`: the names of one level of the tree. If a name has many keys below it, only the first keys are read. */
 export class LevelPages implements ListPages {
   readonly #query: LevelQuery;
   readonly #scan: Scan<KeyRow>;
@@ -77,7 +77,7 @@ export class LevelPages implements ListPages {
     const name = this.#last;
     const pays = this.#keysAtOnce === keysMin ? names <= 1 : rows.length >= skipCost * names;
     const isBelow = name !== undefined && last.length > name.length && this.#nameOf(last) === name;
-    // Where a key may be hidden, the answer has to say so.
+    // Where a key may be hidden, the response has to say so.
     if (!pays || !isBelow || !this.#query.caller.rights.allowsKeyTree(name)) {
       this.#keysAtOnce = Math.min(4 * this.#keysAtOnce, keysMax);
       return false;

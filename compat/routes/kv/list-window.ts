@@ -12,9 +12,9 @@ export interface ListWindow {
   readonly after: string;
   /** The index whose state it shows. Undefined: the present one. */
   readonly at: number | undefined;
-  /** The present index of all keys: a later answer begins a later state. */
+  /** The present index of all keys: a later response begins a later state. */
   readonly now: number;
-  /** The rest of the request, which tells its answer from others. */
+  /** The rest of the request, which tells its response from others. */
   readonly query: string;
   /** The header that names the next part, of the same state. */
   next(last: string, at: number): Readonly<Record<string, string>>;
@@ -38,7 +38,7 @@ export function windowOf({ path, query }: ApiRequest, view: ReadView): Result<Li
     );
   }
   const rest = [...query.names()]
-    // Who asked with a token in the address adds it again.
+    // A client that sent its token in the URL adds it again.
     .filter((name) => !parameters.has(name) && name !== 'token')
     .flatMap((name) => query.all(name).map((value) => parameter(name, value)));
   const next = (last: string, index: number): Readonly<Record<string, string>> => {
@@ -59,7 +59,7 @@ function positive(text: string): number | undefined {
   return value > 0 && Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** Counts the items of an answer up to the limit. */
+/** Counts the items of a response up to the limit. */
 export class ItemLimit {
   #left: number;
   #last = '';
@@ -69,7 +69,7 @@ export class ItemLimit {
     this.#left = limit;
   }
 
-  /** Whether the answer takes one more item. */
+  /** Whether the response takes one more item. */
   takes(name: string): boolean {
     if (this.#left === 0) {
       this.#isPassed = true;

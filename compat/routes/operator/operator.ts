@@ -74,7 +74,7 @@ function autopilotHealth({ query }: ApiRequest, context: RouteContext): RouteRes
     Servers: servers,
   };
   const pretty = query.has('pretty');
-  // Consul answers 429 when the cluster is not healthy, so that load balancers can ask here.
+  // Consul responds with 429 when the cluster is not healthy, so that load balancers can use this endpoint.
   return deferredReply({
     kind: 'reply',
     status: healthy ? 200 : 429,

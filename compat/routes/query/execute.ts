@@ -22,7 +22,7 @@ export function executeRoute(
   idOrName: string,
   fresh: Fresh,
 ): RouteResult {
-  // What is found here would not be sent.
+  // What is found in this datacenter would not be sent.
   if (isOtherDatacenter(request, context)) return deferredReply(noPathToDatacenter);
   const problem = parameterProblem(request);
   if (problem !== undefined) return problem;

@@ -132,7 +132,7 @@ function deleteRoute(request: ApiRequest, context: RouteContext): RouteResult {
   };
 }
 
-/** Why the caller may not change the query of this id, as far as it is known here. */
+/** Why the caller may not change the query of this id, as far as this gateway knows. */
 function storedQueryRefusal({ rest: id, caller }: ApiRequest, { view }: RouteContext): Reply | undefined {
   const problem = uuidProblem(id);
   if (problem !== undefined) {

@@ -11,7 +11,7 @@ export interface SessionRenewals {
   renew(id: string): boolean | Promise<boolean | Unavailable>;
 }
 
-/** Finds sessions that have not arrived here. */
+/** Finds sessions that have not arrived at this gateway. */
 export interface SessionSearch {
   /** Undefined if what this replica says of the session can be trusted. Else resolves once it can, or with the problem. */
   find(id: string): Promise<Unavailable | undefined> | undefined;

@@ -23,7 +23,7 @@ import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
 import { onceFound } from './once-found.ts';
 
-/** The node by which permissions on a session go: of one that came from Consul, its node there. */
+/** The node against which permissions on a session are checked. For a session that came from Consul, it is its node at Consul. */
 function nodeOfRights(row: ScannedRow): string {
   const { sourceNode, node } = sessionValue(row);
   return sourceNode ?? node;

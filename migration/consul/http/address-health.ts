@@ -90,7 +90,7 @@ export class AddressHealth {
     return this.#addresses[at]?.isInTrouble === true;
   }
 
-  /** To be called when the address answered anything. */
+  /** To be called when the address sent any response. */
   heard(at: number): void {
     const address = this.#addresses[at] as Address;
     address.heardMs = this.#options.monoMs();
@@ -198,7 +198,7 @@ function sharedController(): AbortController {
   return control;
 }
 
-/** What a probe asks. It needs no permissions, and the agent answers it from memory. */
+/** What a probe asks. It needs no permissions, and the agent serves it from memory. */
 export const probePath = '/v1/status/leader';
 
 /** Whether the response to a probe comes from an agent that can serve. Without a leader it cannot. */

@@ -92,9 +92,9 @@ const waitMsMax = 25_000;
 const crowd = 100;
 
 /**
- * Clients that ask Consul the same blocking query with the same token share one query there. With more watches than
+ * Clients that ask Consul the same blocking query with the same token share one query at Consul. With more watches than
  * slots (connections or HTTP/2 streams), each watch gets a slot for a time slice, round-robin. No change is missed between two
- * slices: Consul compares indexes, and answers the next query at once.
+ * slices: Consul compares indexes, and responds to the next query at once.
  */
 export class SharedWaits {
   readonly #options: SharedWaitsOptions;
@@ -224,7 +224,7 @@ export class SharedWaits {
     return this.#polling.size + this.#abandoned.size;
   }
 
-  /** Places are free, but the waiting watches are for datacenters that have their share. */
+  /** Slots are free, but the waiting watches are for datacenters that have their share. */
   get #isRemoteFull(): boolean {
     return this.#queue.size > 0 && this.#taken < this.#slots;
   }
@@ -359,7 +359,7 @@ function latestEndMs({ startedMs, waitMs }: Poll): number {
   return startedMs + waitMs * (1 + 1 / jitterFraction);
 }
 
-/** Whether Consul's response to the query also answers this client. */
+/** Whether Consul's response to the query is also valid for this client. */
 function isAnswer(
   question: WatchQuestion,
   poll: Poll,

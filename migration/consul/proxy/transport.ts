@@ -26,7 +26,7 @@ const aborted = 'ABORT_ERR';
 const tooLate = 'no answer in time';
 const movedOn = 'trying another address';
 
-/** `unsent`: Consul cannot have seen the request. `code`: of Node's error, or a few words. */
+/** `unsent`: Consul cannot have seen the request. `code`: the code of Node's error, or a few words. */
 export type Sent =
   | { readonly kind: 'response'; readonly response: Response }
   | { readonly kind: 'failed'; readonly unsent: boolean; readonly code: string };
@@ -52,7 +52,7 @@ export interface Response {
   readonly stream: http.IncomingMessage;
 }
 
-/** Sends requests to the address of Consul that answers, over kept connections. Callers bound how many. */
+/** Sends requests to the address of Consul that responds, over kept connections. Callers bound how many. */
 export class Transport {
   /** Which addresses respond. */
   readonly health: AddressHealth;

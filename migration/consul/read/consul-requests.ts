@@ -6,7 +6,7 @@ import type { ReadMeta, ReadOptions } from './consul-reader.ts';
 
 export type Answer = Extract<WireAnswer, { kind: 'answer' }>;
 
-/** The fraction of a wait that Consul adds at random before it answers. */
+/** The fraction of a wait that Consul adds at random before it responds. */
 const jitterShare = 1 / 16;
 
 /** Requests to Consul's API whose trouble is a ConnectionError that names the address and the path. */

@@ -9,7 +9,7 @@ interface EncodedEntry extends Omit<KvEntry, 'value'> {
 
 /**
  * - `list`: the body of `/v1/kv/…`, an array of entries;
- * - `txn`: the body of `/v1/txn`, of a transaction that only read keys. `get-or-empty` answers index 0 for a missing key.
+ * - `txn`: the body of `/v1/txn`, of a transaction that only read keys. `get-or-empty` returns index 0 for a missing key.
  */
 export type KvBody = 'list' | 'txn';
 

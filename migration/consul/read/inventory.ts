@@ -68,7 +68,7 @@ export async function readAgents(consul: Consul): Promise<Reading<Agents>> {
       )
       .map((member) => stringOf(member, 'Name'))
       .toSorted();
-  // A token that may read no node gets an empty list, although the agent that answered is a member.
+  // A token that may read no node gets an empty list, although the agent that responded is a member.
   if (members.value.length === 0) return err('the migration token may not read nodes');
   return ok({ servers: named('consul'), clients: named('node') });
 }

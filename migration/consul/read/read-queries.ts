@@ -9,7 +9,7 @@ import type { Consul } from '../consul.ts';
 /** The prepared queries that Consul shows. */
 export interface SourceQueries {
   readonly queries: readonly SourceQuery[];
-  /** Those that cannot be copied, by id: their names with the reason. */
+  /** The queries that cannot be copied, by id: their names with the reason. */
   readonly left: ReadonlyMap<string, string>;
   readonly meta: ReadMeta;
 }

@@ -75,7 +75,7 @@ export class SourceDatacenters {
     return answer;
   }
 
-  /** Reads the catalog of a datacenter by path. One that Consul does not know has an empty catalog. */
+  /** Reads the catalog of a datacenter by path. A datacenter that Consul does not know has an empty catalog. */
   catalogOf(datacenter: string, token: string): (path: string) => Promise<Reply> {
     return async (path) => {
       const isKnown =

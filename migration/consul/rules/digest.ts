@@ -4,7 +4,7 @@ import type { JsonObject } from '../../../compat/wire/go-json.ts';
 import { canonicalCatalogValue, canonicalText, comparedPart, type CatalogKind } from './canonical.ts';
 
 /**
- * Source and target are compared by digests, so that values need not be sent. Both sides must compute them exactly so: other
+ * Consul and the target gateway are compared by digests, so that values need not be sent. Both sides must compute them exactly so: other
  * digests under an equal index mean that Consul's history was replaced.
  *
  *   kv       SHA-256 of `kv\n<flags in decimal>\n` and the raw value bytes

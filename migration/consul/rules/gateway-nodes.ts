@@ -6,7 +6,7 @@ import { isGatewayVersion, sharedNodeMeta } from '../../../src/state/catalog/own
 
 // The nodes of gateways and of light agents are the fleet's own in every phase. Their services are registered at Consul, each
 // under a node named `grapevine-<name>`. A swapped server, a host that was swapped with -keep-node, and a new host, have their
-// own name there.
+// own name at Consul.
 
 /** The check that stands for `serfHealth` on such a node at Consul. A kept node has both. */
 export const gatewayHealthCheck = `${gatewayNodePrefix}health`;
@@ -44,7 +44,7 @@ export function ownNodeName(node: string, fleet: OwnNodeFacts): string | undefin
   );
 }
 
-/** Whether the node is that of a swapped server. Consul's agent there keeps it at Consul, so it is never exported. */
+/** Whether the node is that of a swapped server. Consul's agent on that server keeps the node at Consul, so it is never exported. */
 export function isSharedNode(view: RowView, nodeName: string): boolean {
   const row = getService(view, nodeName, 'consul');
   return (

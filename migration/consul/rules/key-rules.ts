@@ -1,6 +1,6 @@
 /**
  * Why a key needs attention. Not every key can be named by a URL: Consul cleans the decoded path, so that a leading slash, and
- * an empty or dot segment, lead to another key; it answers 400 to a non-printable character (Consul 1.8.7). Such keys exist,
+ * an empty or dot segment, lead to another key; it responds with 400 to a non-printable character (Consul 1.8.7). Such keys exist,
  * since `/v1/txn` takes any string.
  */
 export type KeyOddity =

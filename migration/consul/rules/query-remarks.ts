@@ -2,7 +2,7 @@ import { isJsonObject, type JsonObject } from '../../../compat/wire/go-json.ts';
 import { compileTemplate, isTemplate } from '../../../compat/prepared-query/template.ts';
 import { decodeSourceQuery } from './prepared-query.ts';
 
-/** Why a prepared query of Consul does not do at a gateway what it does there; undefined: it does. */
+/** Why a prepared query of Consul does not do at a gateway what it does at Consul; undefined: it does. */
 export function queryRemark(entry: JsonObject): string | undefined {
   const query = decodeSourceQuery(entry);
   if (!query.ok) return `prepared queries that cannot be copied (${query.error})`;

@@ -130,7 +130,7 @@ export function isLockDelay(what: string): boolean {
 }
 
 /**
- * What Consul answers to a PUT or DELETE whose operation fails in a transaction with this text: the body `false`, or 500 with
+ * Consul's response to a PUT or DELETE whose operation fails in a transaction with this text: the body `false`, or 500 with
  * the text returned here. Undefined: the text is not known (Consul 1.8.7 has these).
  */
 export function plainAnswerOf(what: string): false | string | undefined {

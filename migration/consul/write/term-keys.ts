@@ -34,7 +34,7 @@ export type TermKeyOutcome =
 const attemptsMax = 5;
 
 /**
- * The term keys at Consul. Each write there checks, in its own transaction, that the term key still has the index that
+ * The term keys at Consul. Each write at Consul checks, in its own transaction, that the term key still has the index that
  * goes with the writer's term. So Consul itself refuses a gateway that missed a step.
  */
 export class TermKeys {

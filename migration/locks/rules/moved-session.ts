@@ -14,7 +14,7 @@ export interface MovingFacts {
   readonly copier: string;
   /** Node ids of Consul's servers. */
   readonly servers: readonly string[];
-  /** Whether the gateways are authoritative for the catalog, so that checks of other nodes are updated here. */
+  /** Whether the gateways are authoritative for the catalog, so that checks of other nodes are updated at the gateways. */
   readonly ownsCatalog: boolean;
 }
 

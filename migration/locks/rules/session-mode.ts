@@ -11,7 +11,7 @@ import { clientRules, readerOf, type PhaseRule } from '../../../src/state/migrat
 export type SessionMode = 'none' | 'source' | 'paired' | 'here';
 
 /**
- * Consul chooses the ids of sessions, so one that is made here could never roll back. They stay Consul's until all keys are
+ * Consul chooses the ids of sessions, so one that is made at the gateways could never roll back. They stay Consul's until all keys are
  * `final`, or until the gateways have imported the ACLs (`ownsAcls`), after which Consul cannot check clients' tokens.
  */
 export function sessionModeOf(rules: readonly PhaseRule[], ownsAcls = false): SessionMode {

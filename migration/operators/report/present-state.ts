@@ -33,7 +33,7 @@ export async function withPresentState(
   return { ...gated, decision: decisionOf(gated) };
 }
 
-/** The overview has the gates of the cutover. Those about locks ask for the swaps, and do not stop them. */
+/** The overview has the gates of the cutover. The gates about locks ask for the swaps, and do not stop them. */
 function stopsSwaps(gate: string): boolean {
   const row = rowOf(gate);
   return row !== undefined && row.steps.includes('local-reads') && row.question !== 'locks';

@@ -15,7 +15,7 @@ export function mayRead(caller: Caller, of: string, name: string): boolean {
   return of === 'kv' ? caller.rights.allows('key', name, 'read') : readsCatalog(caller);
 }
 
-/** The descriptions of tokens by accessor id, for a caller with `acl:read`. Those that Consul does not give in time are left out. */
+/** The descriptions of tokens by accessor id, for a caller with `acl:read`. Descriptions that Consul does not give in time are left out. */
 export async function tokenDescriptions(
   { consul }: PartContext,
   caller: Caller,

@@ -111,7 +111,7 @@ function isOfCatalog({ type, name }: Pick<Subject, 'type' | 'name'>): boolean {
   return type === 'service' || (type === 'host' && isNodeName(name));
 }
 
-/** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty answer is excused. */
+/** Asks the side that owns the catalog. Undefined: it cannot tell, so no empty response is excused. */
 async function unregistered(context: PartContext): Promise<SubjectFacts['isUnregistered'] | undefined> {
   const { view } = context.gateway;
   const phase = context.phases.catalog?.phase;
@@ -122,7 +122,7 @@ async function unregistered(context: PartContext): Promise<SubjectFacts['isUnreg
   if (phase === 'final') return isAbsent;
   const isAbsentAtConsul = await unregisteredAtConsul(context);
   if (phase !== 'cutover') return isAbsentAtConsul;
-  // A service that Consul has, and that nobody has deleted here, was lost by the migration.
+  // A service that Consul has, and that nobody has deleted at the gateways, was lost by the migration.
   return (service) =>
     isAbsent(service) &&
     (view.deletedIndex(Kind.service, service) > 0 || isAbsentAtConsul?.(service) === true);

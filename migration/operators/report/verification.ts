@@ -5,7 +5,7 @@ import type { CatalogKind } from '../../consul/rules/canonical.ts';
 export interface DifferenceCounts {
   readonly compared: number;
   readonly equal: number;
-  /** Not here. Counted, as the next two, if the difference was still there when it was looked at again. */
+  /** Not at the gateway. Counted, as the next two, if the difference still existed when it was looked at again. */
   readonly missing: number;
   /** Not at Consul. */
   readonly extra: number;

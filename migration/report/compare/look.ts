@@ -1,7 +1,7 @@
 import { nextRecheck, startRecheck, type Recheck, type RecheckStep } from '../rules/recheck.ts';
 import { isSame, mismatchOf, type MismatchKind, type SideEntry } from './entries.ts';
 
-/** One look at one entry: source, then target, then source again. */
+/** One look at one entry: at Consul, then at the target gateway, then at Consul again. */
 export type Look = {
   readonly before: SideEntry | undefined;
   readonly target: SideEntry | undefined;

@@ -10,7 +10,7 @@ const zeros = zeroOf(bucketCounts);
 export class CountsByTime {
   #buckets: Map<string, TimeBucket>;
 
-  /** Takes the buckets over, and counts on in them. */
+  /** Takes the buckets over, and continues to count in them. */
   constructor(buckets: readonly TimeBucket[]) {
     this.#buckets = new Map(buckets.map((bucket) => [bucketId(bucket), bucket]));
   }

@@ -79,7 +79,7 @@ export class Evidence {
   }
 
   /**
-   * Goes on from the part that was saved last, in a later epoch. What was counted here until now is given up. Differences
+   * Continues from the part that was saved last, in a later epoch. What this object has counted until now is discarded. Differences
    * that were open in that part are indeterminate, since nobody saw how they ended.
    */
   resume(saved: EvidencePart, periods: readonly SavedPeriod[]): void {
@@ -186,7 +186,7 @@ export class Evidence {
     this.#timeline.at(at, atMs).dropped += 1;
   }
 
-  /** A side did not answer a read that was to be compared. */
+  /** A side did not respond to a read that was to be compared. */
   failed(at: CellKey, side: 'source' | 'here', atMs: number): void {
     this.#cell(at).counts[side === 'source' ? 'sourceErrors' : 'hereErrors'] += 1;
     this.#timeline.at(at, atMs).errors += 1;
@@ -206,7 +206,7 @@ export class Evidence {
     addValue(this.#cell(at).latency[side], tookMs);
   }
 
-  /** Content changed here. `missed`: its index did not grow, so a blocking query would not have woken. */
+  /** Content changed at this gateway. `missed`: its index did not grow, so a blocking query would not have woken. */
   indexStep(at: CellKey, missed: boolean): void {
     const { wake } = this.#cell(at);
     wake.indexSteps += 1;
@@ -273,7 +273,7 @@ export class Evidence {
     this.#timeline.at(at, atMs)[which] += 1;
   }
 
-  /** What was known of a client had to make room. */
+  /** What was known of a client was evicted to make room. */
   forgot(at: ScopeKey): void {
     this.#scope(at).sessions.forgotten += 1;
   }

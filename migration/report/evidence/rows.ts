@@ -72,7 +72,7 @@ export class Rows {
   }
 }
 
-/** Keeps the largest clusters, since they widen intervals, and counts the others together. Of equal ones the newest stays. */
+/** Keeps the largest clusters, since they widen intervals, and counts the others together. Among equal clusters the newest stays. */
 export function trimClusters(cell: EvidenceCell): void {
   if (cell.clusters.length <= clustersMax) return;
   const ascending = cell.clusters.toSorted((a, b) => a.transient + a.persistent - b.transient - b.persistent);

@@ -3,7 +3,7 @@ import { phases } from '../../../src/state/migration/phases.ts';
 import { subjectEvidenceSchema } from '../subjects/subject-model.ts';
 import { zeroOf } from './counters.ts';
 
-// Evidence of how well a fleet answers in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
+// Evidence of how well a fleet responds in Consul's place, as plain JSON. Each gateway counts its own part, and nobody
 // else writes it. Parts are added up only when they are read (`sums.ts`), so they can be gathered in any order.
 //
 // In the schema, `here` is the side of the gateways, as opposed to Consul.
@@ -25,7 +25,7 @@ export function snapshotOf(parts: readonly EvidencePart[], absent: readonly stri
   return { schema: evidenceSchema, parts: sorted, absent: absent.toSorted() };
 }
 
-/** How the gateway's answer differs from Consul's. */
+/** How the gateway's response differs from Consul's. */
 export const differenceKinds = [
   /** Only Consul has the entry. */
   'missing',
@@ -151,7 +151,7 @@ const behind = bounds.extend({ exact: count, bounded: count, excess: count.defau
 
 export const scopeCounts = z.object({
   coverage: z.object({
-    /** Reads and writes that clients made here, sampled or not. */
+    /** Reads and writes that clients made at this gateway, sampled or not. */
     reads: count,
     writes: count,
     /** Those of `reads` that could be drawn at random. Stored evidence of releases up to 0.8 has none. */
@@ -227,7 +227,7 @@ const sample = z.object({
   ...cellKey.shape,
   atMs: count,
   outcome: z.enum(['open', 'transient', 'persistent', 'indeterminate', 'violation', 'noise']),
-  /** Of outcome `violation`: the guarantee that was broken. */
+  /** For the outcome `violation`: the guarantee that was broken. */
   kind: z.enum([
     ...differenceKinds,
     'read-your-writes',

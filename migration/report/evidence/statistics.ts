@@ -63,7 +63,7 @@ export function rateInterval(
 }
 
 /**
- * Draws keys with replacement, 2000 times. Of many keys each is drawn a Poisson(1) number of times. Keys without hits only
+ * Draws keys with replacement, 2000 times. With many keys, each is drawn a Poisson(1) number of times. Keys without hits only
  * add to the denominator, which is held fixed, so only the keys with hits need be known.
  */
 function bootstrapByKey95(

@@ -15,7 +15,7 @@ import {
 } from './tables.ts';
 import { quantileRange, rangeText } from '../staleness.ts';
 
-// Sections on how soon writes are seen, how far answers are behind, and how fast they come.
+// Sections on how soon writes are seen, how far responses are behind, and how fast they come.
 
 const quantiles = Object.entries({ p50: 0.5, p90: 0.9, p99: 0.99, longest: 1 });
 

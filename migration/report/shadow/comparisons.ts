@@ -27,9 +27,9 @@ export interface ComparisonsOptions {
   readonly staleReads: StaleReads;
   readonly gatewayVersions: GatewayVersions;
   readonly watch: DifferenceWatch;
-  /** Is told of each read that both sides answered. */
+  /** Is told of each read that both sides responded to. */
   readonly onCompared: (read: ClientAnswer) => void;
-  /** Whether the rules still have answers to this question compared. */
+  /** Whether the rules still have responses to this question compared. */
   readonly isCompared: (question: Question) => boolean;
   readonly clock: Clock;
   readonly random: () => number;
@@ -56,7 +56,7 @@ type Sides = Pick<Look, 'source' | 'here'>;
 const failuresMax = 5;
 const retryMs = 5_000;
 
-/** Compares clients' answers in the background, looks again at those that differ, and counts what becomes of them. */
+/** Compares clients' responses in the background, looks again at those that differ, and counts what becomes of them. */
 export class Comparisons {
   readonly #options: ComparisonsOptions;
   readonly #open = new Set<Open>();
@@ -109,7 +109,7 @@ export class Comparisons {
     }
   }
 
-  /** The client's answer is the first answer of Consul. */
+  /** The client's response is the first response of Consul. */
   async #compareSourceAnswer(client: ClientAnswer): Promise<Look | undefined> {
     const { bothSides, staleReads, clock } = this.#options;
     const look = await bothSides.look(client.question, client.at, client.answer);
@@ -242,7 +242,7 @@ export class Comparisons {
     if (!queue.offer(() => this.#guarded(work))) await this.#later(clock.monoMs() + 1_000, work);
   }
 
-  /** How long a difference that has cleared was open: until the version arrived here, or else until the look. */
+  /** How long a difference that has cleared was open: until the version arrived at this gateway, or else until the look. */
   #openMs(open: Open, untilLookMs: number): number {
     const arrivedMs = this.#options.gatewayVersions.ofIndex(
       open.client.question.key ?? '',

@@ -48,7 +48,7 @@ const tokenKeptMs = 600_000;
 /**
  * Records which entries differ lastingly, and looks at them again until they are equal, so that a report can say when.
  *
- * Only a difference of the data outlasts a restart of the window. One that came from a client's parameters or token counts again
+ * Only a difference of the data outlasts a restart of the window. A difference that came from a client's parameters or token counts again
  * when a client repeats that read.
  */
 export class DifferenceWatch {

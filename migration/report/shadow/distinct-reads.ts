@@ -93,7 +93,7 @@ export class DistinctReads {
     if (read !== undefined) read.hasDiffered = true;
   }
 
-  /** The reads under a rule, those that were compared longest ago first. One that has differed must have been made since `startMs`. */
+  /** The reads under a rule, those that were compared longest ago first. A read that has differed must have been made since `startMs`. */
   questionsOf(rule: RuleRef, startMs: number): readonly Question[] {
     return [...this.#reads.values()]
       .toReversed()

@@ -41,13 +41,13 @@ export interface IntakeOptions {
   readonly gatewayNodes: () => NodeNames;
   readonly gatewayVersions: GatewayVersions;
   readonly guarantees: ClientGuarantees;
-  /** Undefined: there is no source to compare with. */
+  /** Undefined: there is no Consul to compare with. */
   readonly comparisons: Comparisons | undefined;
   readonly arrivals: Arrivals;
   readonly staleReads: StaleReads;
 }
 
-/** How many answers may wait to be taken apart. A guess, as are the other bounds. */
+/** How many responses may wait to be taken apart. A guess, as are the other bounds. */
 const waitingMax = 4_096;
 /** Unpacked bytes of the responses whose comparison has not ended. Long ones get no room in the second half. */
 const [keptBytesMax, longBytesMin] = [32 * 1024 * 1024, 64 * 1024];
@@ -237,7 +237,7 @@ export class Intake {
     this.#tellIdle();
   }
 
-  /** Takes a short answer apart at once, and a long one step by step. */
+  /** Takes a short response apart at once, and a long one step by step. */
   async #takeApart(waiting: WaitingAnswer): Promise<void> {
     const release = (): void => void (this.#keptBytes -= waiting.bytes);
     this.#unpacking += 1;

@@ -21,5 +21,5 @@ export const shadowLimits = {
   noteListeningEveryMs: 600_000,
 } as const;
 
-/** The longest answer of either side that is compared, without compression. */
+/** The longest response of either side that is compared, without compression. */
 export const unpackedBytesMax = 16 * 1024 * 1024;

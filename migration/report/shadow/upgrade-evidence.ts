@@ -24,7 +24,7 @@ export function upgradeEvidence(saved: unknown): {
 } {
   const { part, periods } = savedForm.parse(saved);
   const { sinceMs, untilMs, cells, scopes, samples, differences = [], probes = [] } = part;
-  // The first releases saved no periods, so all that they counted becomes one. Of lasting differences they kept only samples.
+  // The first releases saved no periods, so all that they counted becomes one. They kept only samples of lasting differences.
   const all = periods ?? [{ fromMs: sinceMs, toMs: untilMs + 1, cells, scopes }];
   return {
     part: { ...part, probes, differences: differences.length > 0 ? differences : differencesIn(samples) },

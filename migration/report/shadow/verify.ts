@@ -38,7 +38,7 @@ export async function verify(
     nodes: gatewayNodes,
     ignore: (rule, count) => (ignored[rule] = (ignored[rule] ?? 0) + count),
   };
-  // At Consul a gateway's node has a prefix. One with its plain name is somebody else's, and the sweep must see it.
+  // At Consul a gateway's node has a prefix. A node with the gateway's plain name is somebody else's, and the sweep must see it.
   const gatewayNames = gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase());
   const nodes = { has: (name: string) => gatewayNodes.has(name) && !gatewayNames.includes(name) };
   const source = withoutGatewaysOwn(options.consul.reader, { ...own, nodes });

@@ -10,7 +10,10 @@ const openMax = 4;
 /** A client that is refused all the time costs Consul one look in this time. */
 const askEveryMs = 10_000;
 
-/** Finds out whether a client with a valid token of its own gets from Consul what ACLs have made of its request here. */
+/**
+ * Finds out whether a client with a valid token of its own gets the same outcome from Consul that the ACLs gave its request at this
+ * gateway.
+ */
 export class ConsulAnswers {
   readonly #ask: AskConsul;
   readonly #fleetMs: () => number;
@@ -24,7 +27,7 @@ export class ConsulAnswers {
     this.#fleetMs = fleetMs;
   }
 
-  /** `name`: of the token and its outcome. */
+  /** `name` identifies the token and its outcome. */
   check(name: string, response: ResponseCount, asker: Asker): void {
     const { token = '', caller } = asker;
     // A client that has lost its token is anonymous, or has a secret that Consul does not know.

@@ -1,7 +1,7 @@
 import type { Asker } from '../../../compat/wire/response-counts.ts';
 import { copyOf } from './examples.ts';
 
-/** Of each sort of names: about 20,000 of ordinary length. */
+/** The limit for each sort of names: about 20,000 of ordinary length. */
 const bytesMax = 3 * 1024 * 1024;
 
 const listParameter = /[?&](?:recurse|keys)/;

@@ -213,8 +213,8 @@ export class SubjectTable {
 }
 
 /**
- * Until when a subject deserves its place: after its last request, for as long again as it has been active, and for a minute more
- * for each of its first 30 served requests. A made-up name has neither, and a short-lived token little.
+ * Until when a subject deserves its row in the table: after its last request, for as long again as it has been active, and for a minute
+ * more for each of its first 30 served requests. A made-up name has neither, and a short-lived token little.
  */
 function steadiness({ firstMs, lastMs, served }: KnownSubject): number {
   return lastMs + (lastMs - firstMs) + 60_000 * Math.min(served, 30);

@@ -269,7 +269,7 @@ export function isAsAtConsul({ kind, outcome }: Finding, token: Subject | undefi
   );
 }
 
-/** A key that does not exist is an ordinary answer. An empty catalog is not. */
+/** A key that does not exist is an ordinary response. An empty catalog is not. */
 function isFailure(kind: string, outcome: string): boolean {
   if (['served', 'explained'].includes(classOf(outcome)) || outcome === 'lost' || kind === 'change')
     return false;

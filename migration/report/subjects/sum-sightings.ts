@@ -4,7 +4,7 @@ import type { Sighting, ToldSighting } from './subject-model.ts';
 
 type MayName = Parameters<typeof exampleText>[1];
 
-/** So many requests before a run, of which hardly any had its outcome, show that the subject used to be served. */
+/** A subject used to be served if it had at least `servedMin` requests before a run, and hardly any of them had the run's outcome. */
 const [servedMin, earlierShareMax] = [10, 0.05];
 
 /** What all gateways have seen of one subject, by `kind:outcome`. `toMs`: the end of the window. */
@@ -25,7 +25,7 @@ function sumOfOne(all: readonly ToldSighting[], toMs: number, mayName: MayName):
     run.reduce((total, each) => total + of(each), 0);
   const earlier = sum(({ from }) => from);
   const { example, by } = latest;
-  // Of a window in the past, the latest run says nothing.
+  // The latest run says nothing about a window in the past.
   const isInside = latest.lastMs <= toMs;
   const answers = all.flatMap(({ isAsAtConsul }) => isAsAtConsul ?? []);
   return {

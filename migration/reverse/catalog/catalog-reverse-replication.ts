@@ -54,7 +54,7 @@ export interface CatalogReverseReplication extends MigrationPart {
   /** How far Consul is behind. Undefined: another gateway does the export. */
   state(): ExportState | undefined;
   /**
-   * Resolves once Consul was told of everything that is known here now; to false where that takes longer than `waitMs`.
+   * Resolves once Consul was told of everything that this gateway knows now; to false where that takes longer than `waitMs`.
    * What Consul refuses is in `state().problem`. `isCompared`: every exported node is read at Consul first.
    */
   drained(waitMs: number, isCompared?: boolean): Promise<boolean>;
@@ -107,7 +107,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   #comparesAll = true;
   /** The step of the last cutover in which a round ran. */
   #cutoverStep: number | undefined;
-  /** Nodes of gateways at Consul that are no members here. */
+  /** Nodes of gateways at Consul that are no members of the fleet. */
   #missedSinceMs: ReadonlyMap<string, number> = new Map();
   #problem: string | undefined;
   /** Since when Consul may lack a change that the next round sends, and one that the present round sends. */

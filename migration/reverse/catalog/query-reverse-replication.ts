@@ -47,7 +47,7 @@ export class QueryReverseReplication {
     this.#told = index;
   }
 
-  /** Returns whether Consul has the query as it is here. */
+  /** Returns whether Consul has the query as it is at the gateways. */
   async #tell(row: Row, there: SourceQueries): Promise<boolean> {
     const query = row.value === null ? undefined : preparedQueryValue(row);
     const id = this.#idThere(row.key, query, there);

@@ -67,7 +67,7 @@ export class Refusals {
     return Math.max(0, dueMs - this.#monoMs());
   }
 
-  /** Whether Consul still has something that was removed here. */
+  /** Whether Consul still has something that was removed at the gateways. */
   get hasRemovals(): boolean {
     return [...this.#all.values()].some(({ isRemoval }) => isRemoval);
   }

@@ -16,7 +16,7 @@ import { keepContested, keepWritten, type Baseline, type Change } from './revers
 import type { ReplicatedMark } from './replicated-mark.ts';
 import { Trouble, type SourceContinuity, type SourceContinuityOptions } from './source-continuity.ts';
 
-/** Consul takes no request that names the key: it cannot be written there either. */
+/** Consul takes no request that names the key: it cannot be written to Consul either. */
 export class Unnameable extends Trouble {}
 
 export interface KeyDecisionsOptions extends Pick<

@@ -41,7 +41,7 @@ export interface KeyReverseReplication extends MigrationPart {
   drained(prefix: string, waitMs: number): Promise<boolean>;
   /** As `drained`, for what was written before the call. While clients write, the queue may never be empty. */
   caughtUp(prefix: string, waitMs: number): Promise<boolean>;
-  /** Compares all keys below the prefix. Those that differ are copied, or are contested. */
+  /** Compares all keys below the prefix. Keys that differ are copied, or are contested. */
   sweep(prefix: string): Promise<SweepResult>;
   /**
    * Does before the write pause of a rollback all work on locks that would not fit into it. Resolves to false after `waitMs`.
@@ -49,7 +49,7 @@ export interface KeyReverseReplication extends MigrationPart {
    */
   prepareLocks(prefix: string, waitMs: number): Promise<boolean>;
   /**
-   * Ends reverse replication for a rollback, in the write pause and once it is drained: Consul gets the locks as they are here.
+   * Ends reverse replication for a rollback, in the write pause and once it is drained: Consul gets the locks as they are at the gateways.
    * Rejects if it refuses one, unless `mayLoseLocks`, or after `waitMs`.
    */
   handOver(prefix: string, mayLoseLocks: boolean, waitMs?: number): Promise<void>;

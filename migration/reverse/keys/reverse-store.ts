@@ -77,7 +77,7 @@ export class ReverseStore {
   readonly #gateway: Pick<GatewayPort, 'view' | 'propose'>;
   readonly #share: (mark: Mark) => Promise<void>;
 
-  /** `share` gets each mark before it is stored here. */
+  /** `share` gets each mark before it is stored at this gateway. */
   constructor(gateway: Pick<GatewayPort, 'view' | 'propose'>, share: (mark: Mark) => Promise<void>) {
     this.#gateway = gateway;
     this.#share = share;

@@ -112,9 +112,9 @@ export class RuleReverseReplication {
   /** Keys whose present value Consul refuses for its size. They block a rollback, but no other key. */
   readonly #oversized = new Set<string>();
   #uncopied = countUncopied([]);
-  /** Consul has everything that was written or deleted here up to this index. */
+  /** Consul has everything that was written or deleted at the gateways up to this index. */
   replicatedThrough = 0;
-  /** What had been written here at one time. While clients write the queue may never be empty, but it gets past that time. */
+  /** What had been written at the gateways at one time. While clients write the queue may never be empty, but it gets past that time. */
   #written: { readonly atMs: number; readonly index: number; readonly spans: readonly Span[] } | undefined;
   readonly #task: Task;
   #failures = 0;
@@ -286,7 +286,7 @@ export class RuleReverseReplication {
     };
   }
 
-  /** Compares all keys of both sides. Those that differ are copied, or are contested. */
+  /** Compares all keys of both sides. Keys that differ are copied, or are contested. */
   async sweep(): Promise<SweepResult> {
     const { signal } = this.#abort;
     await this.#continuity.assertUnbroken();
@@ -322,7 +322,7 @@ export class RuleReverseReplication {
     return result;
   }
 
-  /** @throws Trouble where Consul has lost something that was written there */
+  /** @throws Trouble where Consul has lost something that was written to it */
   assertUnbroken(): Promise<void> {
     return this.#continuity.assertUnbroken();
   }
@@ -335,7 +335,7 @@ export class RuleReverseReplication {
     this.#touched(key);
   }
 
-  /** An operator decides that a contested key gets Consul's value, or is deleted as there. A locked key is refused. */
+  /** An operator decides that a contested key gets Consul's value, or is deleted if Consul lacks it. A locked key is refused. */
   async keepConsuls(key: string): Promise<void> {
     const { consul, store, gateway } = this.#options;
     const shown = JSON.stringify(key);
@@ -448,7 +448,7 @@ export class RuleReverseReplication {
         await this.#continuity.assertUnbroken();
         await store.write(this.#decisions.contested(key, action.why, there));
       }
-      // The end of a session that held the lock at Consul has changed the key there too.
+      // The end of a session that held the lock at Consul has changed the key at Consul too.
       if (action.kind === 'same' && (store.written(key) ?? action.index) !== action.index)
         changes.push(keepWritten(key, action.index));
       const write = this.locks.writeOf(key, there);
@@ -461,7 +461,7 @@ export class RuleReverseReplication {
       await this.#writeAtOnce(termCheck, others);
   }
 
-  /** Sends transactions on different keys in parallel. Those that Consul refuses are repeated alone, which deals with the reason. */
+  /** Sends transactions on different keys in parallel. Transactions that Consul refuses are repeated alone, which deals with the reason. */
   async #writeAtOnce(termCheck: IndexCheck, transactions: readonly (readonly Write[])[]): Promise<void> {
     const {
       gateway,

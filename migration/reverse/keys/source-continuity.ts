@@ -56,7 +56,7 @@ const restored = 'Consul no longer has the last write to it: it was restored';
 const replaced = 'another Consul cluster was accepted';
 
 /**
- * Tells whether Consul is still the cluster that the rule was moved away from, and still has what was last written there.
+ * Tells whether Consul is still the cluster that the rule was moved away from, and still has what was last written to it.
  * Two keys show it: the term key of the rule, and the progress key that each of this gateway's transactions writes. Their indexes
  * fall when a snapshot is restored, and another cluster has neither.
  */
@@ -91,8 +91,8 @@ export class SourceContinuity {
   }
 
   /**
-   * Whether Consul had given out this index before the cutover. If the source is a gateway, its indexes are times, like the stamps
-   * of this fleet. The term key is set a moment after the cutover, so its index alone would also cover the first stamps.
+   * Whether Consul had given out this index before the cutover. If `migration.source` names a gateway, its indexes are times, like the
+   * stamps of this fleet. The term key is set a moment after the cutover, so its index alone would also cover the first stamps.
    */
   isBeforeCutover(index: number): boolean {
     const cutoverStamp = this.#options.rule.sinceMs * 1000;
@@ -108,7 +108,7 @@ export class SourceContinuity {
   /**
    * What each write has to check at Consul. Begins reverse replication, or begins it anew, where the term key is not the one that
    * was known.
-   * @throws Trouble where the term key cannot be had, or another cluster answers
+   * @throws Trouble where the term key cannot be had, or another cluster responds
    */
   async termCheck(): Promise<IndexCheck> {
     const { termKeys, rule, store, agreed } = this.#options;
@@ -175,7 +175,7 @@ export class SourceContinuity {
 
   /**
    * To be called before anything is concluded from what Consul shows of a key.
-   * @throws Trouble where Consul lacks what was last written there
+   * @throws Trouble where Consul lacks what was last written to it
    */
   async assertUnbroken(): Promise<void> {
     const { store, rule } = this.#options;

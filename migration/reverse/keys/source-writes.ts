@@ -9,7 +9,7 @@ import type { LockOp } from '../../locks/rules/lock-ops.ts';
 import { sameContent, type Content } from '../rules/reverse-action.ts';
 import type { Consul } from '../../consul/consul.ts';
 
-/** A write that Consul refuses unless the key still has this index there (0: is missing). */
+/** A write that Consul refuses unless the key still has this index at Consul (0: is missing). */
 export interface Write {
   readonly key: string;
   /** Null: the key is to be removed. */
@@ -17,7 +17,7 @@ export interface Write {
   readonly index: number;
   /** In place of a compare-and-set: operations on the key's lock, the last of which writes the content. */
   readonly ops?: readonly LockOp[];
-  /** The key's CreateIndex here, if the write is to give it a new one at Consul. */
+  /** The key's CreateIndex at the gateways, if the write is to give it a new one at Consul. */
   readonly born?: number;
 }
 

@@ -1,7 +1,7 @@
 import { GoFields, isJsonObject, type JsonObject, type JsonValue } from '../../../compat/wire/go-json.ts';
 import { decodePorts, defaultOf } from '../../../compat/wire/service-ports.ts';
 
-/** The field that a Consul of an older version refused, by what it answered. */
+/** The field that a Consul of an older version refused, by its response. */
 export function unknownField(status: number, text: string): string | undefined {
   return status === 400 ? /json: unknown field "([^"]+)"/.exec(text)?.[1] : undefined;
 }
@@ -21,7 +21,7 @@ export function withoutField(value: JsonObject, field: string): JsonObject {
 }
 
 /**
- * A service or check without the empty fields that answers of a current Consul have. An older one would refuse each of them in
+ * A service or check without the empty fields that responses of a current Consul have. An older one would refuse each of them in
  * turn.
  */
 export function withoutEmptyNewFields(entry: JsonObject): JsonObject {

@@ -23,7 +23,7 @@ export interface Known {
   readonly createdThere?: boolean;
   /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
   readonly unknown: boolean;
-  /** No client has written the key here, and what Consul has cannot be copied. */
+  /** No client has written the key at the gateways, and what Consul has cannot be copied. */
   readonly uncopied: boolean;
 }
 
@@ -41,7 +41,7 @@ export type ReverseAction =
   | { readonly kind: 'contested'; readonly why: ContestReason }
   | { readonly kind: 'uncopied' };
 
-/** What is to be done with a key at Consul. Only what a client wrote or deleted here replaces what Consul has. */
+/** What is to be done with a key at Consul. Only what a client wrote or deleted at the gateways replaces what Consul has. */
 export function judge(here: Content | null, there: SourceContent | null, known: Known): ReverseAction {
   if (there === null) {
     if (here === null) return { kind: 'same', index: 0 };

@@ -126,7 +126,7 @@ export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | u
   return exportedNode(view, nodeValue(row).node, alive, mode);
 }
 
-/** The nodes on which something was registered, changed or removed at the gateways. `isHere`: whether a row was written there. */
+/** The nodes on which something was registered, changed or removed at the gateways. `isHere`: whether a row was written at the gateways. */
 export function* changedNodeNames(view: ReadView, isHere: (row: Row) => boolean): Steps<ReadonlySet<string>> {
   const names = new Set<string>();
   for (const kind of [Kind.node, Kind.service, Kind.check]) {

@@ -26,7 +26,7 @@ export function hasUnits(): boolean {
 }
 
 /**
- * Consul's user can write the files that the command reads, and they name further files. So root keeps its rights only for the units,
+ * Consul's user can write the files that the command reads, and they name further files. So root keeps its privileges only for the units,
  * and takes that user from the agent's unit.
  */
 export function actAsConsul(): void {
@@ -43,7 +43,7 @@ export function actAsConsul(): void {
   process.seteuid?.(uid);
 }
 
-/** For a command that changes no unit: after `actAsConsul`, it gives up the rights of root. */
+/** For a command that changes no unit: after `actAsConsul`, it gives up the privileges of root. */
 export function stayConsul(): void {
   const [uid = 0, gid = 0] = [process.geteuid?.(), process.getegid?.()];
   if (process.getuid?.() !== 0 || uid === 0) return;

@@ -9,8 +9,8 @@ import { readWan, type WanServer } from './site.ts';
 import { joinHostPort } from '../../../src/kernel/host-port.ts';
 
 // Whether the gateways of a federation can find each other. Those of another datacenter may be started weeks later, so a port where
-// nothing listens is no fault. One that a firewall closes is. A firewall that rejects looks like a port where nothing listens, so each
-// gateway writes a key at its Consul when it starts.
+// nothing listens is no fault. A port that a firewall closes is a fault. A firewall that rejects looks like a port where nothing listens,
+// so each gateway writes a key at its Consul when it starts.
 
 const connectMsMax = 3000;
 /** A gateway joins the others at its start. */

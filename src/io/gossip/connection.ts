@@ -7,7 +7,7 @@ import type { DropReason, GossipCounters } from './counters.ts';
 import { isOf, Opener, Sealer, type SealContext } from './seal.ts';
 
 // The handshake of a stream. The side that accepted the connection sends the first hello, under a new session. The side
-// that dialled answers with its own hello. That one, and everything after it in both directions, is sealed with a key
+// that dialled responds with its own hello. That one, and everything after it in both directions, is sealed with a key
 // that depends on both sessions: so a recorded stream cannot be replayed to either side. Messages follow the hello at
 // once: the first message of a stream waits one round trip longer than TCP alone takes.
 

@@ -3,7 +3,7 @@ import { err, ok, type Result } from '../../kernel/result.ts';
 import { sameEndpoint, type Endpoint } from '../../wire/endpoint.ts';
 import { addressesOf } from '../host/lookup.ts';
 
-/** Returns all addresses of a name, best first. Rejects, or answers none, when it has none. */
+/** Returns all addresses of a name, best first. Rejects, or returns none, when it has none. */
 export type ResolveHost = (host: string) => Promise<readonly string[]>;
 
 export interface ResolveOptions {
@@ -21,7 +21,7 @@ export interface ResolvedEndpoints {
   readonly problems: readonly { readonly address: string; readonly problem: string }[];
 }
 
-/** Endpoints that one call answers at most: a name may have any number of records. */
+/** Endpoints that one call returns at most: a name may have any number of records. */
 const endpointsMax = 256;
 const hostLengthMax = 253;
 

@@ -135,7 +135,7 @@ export interface OpenerOptions {
   readonly peer?: Uint8Array;
 }
 
-/** Opens envelopes from the network. Never throws: a bad envelope is answered with a reason. */
+/** Opens envelopes from the network. Never throws: for a bad envelope it returns a reason. */
 export class Opener {
   readonly #keyring: Keyring | undefined;
   readonly #pool: string;

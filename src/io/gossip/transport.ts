@@ -10,8 +10,8 @@ import type { Keyring } from './keyring.ts';
 import type { Log } from '../host/logging.ts';
 
 /**
- * - `packet`: messages may be lost, duplicated and reordered. Those that do not fit into a packet go over the stream.
- * - `stream`: messages arrive in order while a connection lasts. Those under way when it ends are lost.
+ * - `packet`: messages may be lost, duplicated and reordered. Messages that do not fit into a packet go over the stream.
+ * - `stream`: messages arrive in order while a connection lasts. Messages under way when it ends are lost.
  */
 export type Channel = 'packet' | 'stream';
 

@@ -96,7 +96,7 @@ export function checkDatacenter(store: Store, datacenter: string): void {
 
 /**
  * Detects that the database file was removed or replaced while it is open: SQLite would go on writing to a file that
- * nobody can open again. The function that is returned has to be called regularly: it answers what is wrong, or
+ * nobody can open again. The function that is returned has to be called regularly: it returns what is wrong, or
  * undefined.
  */
 export function databaseWatch(file: string): () => string | undefined {

@@ -120,7 +120,7 @@ export class Logging {
   #write(text: string): void {
     const line = parseLine(text);
     if (isAtLeast(line.level, this.#level)) {
-      // Who asks for `debug` gets every line, as clients of the monitor do.
+      // An operator who asks for `debug` gets every line, as clients of the monitor do.
       if (line.level === 'warn' && isAtLeast(this.#level, 'info')) this.#warnings.add(line);
       else this.#output(line);
     }

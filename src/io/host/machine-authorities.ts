@@ -94,7 +94,7 @@ function trust(certificates: readonly string[]): void {
   try {
     tls.setDefaultCACertificates(certificates);
   } catch {
-    // One that cannot be read makes Node refuse all.
+    // A single unreadable certificate makes Node refuse all of them.
     tls.setDefaultCACertificates(certificates.filter(isReadable));
   }
 }

@@ -40,7 +40,7 @@ export interface Program {
 /** The descriptors for reading and for writing. */
 type Pipe = readonly [number, number];
 
-// Of Linux.
+// Linux's value of O_CLOEXEC.
 const closeOnExec = 0o2000000;
 
 let pipeMaker: Promise<(() => Pipe) | undefined> | undefined;

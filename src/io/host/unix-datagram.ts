@@ -1,6 +1,6 @@
 import { openLibc } from './libc.ts';
 
-// Of Linux.
+// Linux's values of these constants.
 const unixFamily = 1;
 const datagramCloseOnExec = 0o2000002;
 const dontWaitNorSignal = 0x4040;

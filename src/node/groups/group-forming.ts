@@ -130,7 +130,7 @@ export function spareSeats(view: FleetView, region: string): readonly Seat[] {
 
 /**
  * The seats that a leader should change to; undefined: the present ones. A server that leaves, was removed or has lost its database
- * gives up its seat at once. A failed server keeps its seat until a spare is stable. Only spares that answer get seats.
+ * gives up its seat at once. A failed server keeps its seat until a spare is stable. Only spares that respond get seats.
  */
 export function nextSeats(view: SeatsView): readonly Seat[] | undefined {
   const { size, seats, leaderId, isSilent, member, answeringMs } = view;

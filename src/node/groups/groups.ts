@@ -347,7 +347,7 @@ export class Groups {
     return full && `the core of ${full.facts.name} is full`;
   }
 
-  /** Asks the leader how far it has merged the log of a group in which this server has a seat. Undefined: no leader has answered. */
+  /** Asks the leader how far it has merged the log of a group in which this server has a seat. Undefined: no leader has responded. */
   askHead(groupId: string, done: (head: LogPosition | undefined) => void): void {
     const group = this.#seats.get(groupId)?.group;
     if (group === undefined) return done(undefined);

@@ -26,7 +26,7 @@ export const receiptsSchema = list(
 
 /**
  * What a leader has done for forwarded commands whose sender may not know it yet (rule 11). Each slot carries all of them, so
- * a later leader answers the repetition of a command instead of carrying it out again.
+ * a later leader responds to the repetition of a command instead of carrying it out again.
  */
 export class Receipts {
   readonly #keepMs: number;
@@ -65,7 +65,7 @@ export class Receipts {
     this.#doneBelow.set(from, doneBelow);
   }
 
-  /** Those that the next slot must carry. */
+  /** The receipts that the next slot must carry. */
   kept(nowMs: number): readonly Receipt[] {
     if (nowMs >= this.#repeatsUntilMs) this.#inherited = new Map();
     const isDone = ({ from, number }: CommandId): boolean => number < (this.#doneBelow.get(from) ?? 0);

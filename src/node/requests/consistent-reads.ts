@@ -29,13 +29,13 @@ export interface ConsistentReadsOptions {
   /** Learns of an owner that has not responded in time. */
   readonly unanswered?: (ownerId: string) => void;
   readonly groups: Pick<Groups, 'leadership'>;
-  /** Whether a session's gateway or group counts as failed here. */
+  /** Whether a session's gateway or group counts as failed at this gateway. */
   readonly isLost: (session: string) => boolean;
   /** Why this gateway, or a group that it leads, does not decide for a zone now; undefined when it does. */
   readonly ownProblem: (prefix: string, ownerId: string) => string | undefined;
   /** See `lockDigest`. */
   readonly digest: (purpose: Purpose) => number | undefined;
-  /** The term of a zone as far as is known here; 0 when there is no such zone. */
+  /** The term of a zone as far as this gateway knows; 0 when there is no such zone. */
   readonly termOf: (prefix: string) => number;
   /** Whether a zone's grant of that term, or a later one, is here with everything that the owners before had logged. */
   readonly hasZone: (prefix: string, term: number) => boolean;
@@ -46,7 +46,7 @@ export interface ConsistentReadsOptions {
 }
 
 interface Read {
-  /** The zones that it spans, as far as is known here now. */
+  /** The zones that it spans, as far as this gateway knows now. */
   readonly zones: () => readonly ConfirmedZone[];
   readonly dueMs: number;
   readonly done: (result: Confirmation) => void;
@@ -89,16 +89,16 @@ const backoff = { firstMs: 10, ceilingMs: 200 };
 const confirmed: Confirmation = { kind: 'confirmed' };
 
 /**
- * Confirms that the local replica can answer a consistent read, like Raft's ReadIndex (Ongaro, 2014, section 6.4).
+ * Confirms that the local replica can serve a consistent read, like Raft's ReadIndex (Ongaro, 2014, section 6.4).
  *
  * The owners of all zones that the read spans tell where their logs stand now. Once this replica has the logs up to
- * there, it has everything that was acknowledged before the read. So the response carries this gateway's own indexes, and
+ * those positions, it has everything that was acknowledged before the read. So the response carries this gateway's own indexes, and
  * a prefix over several zones costs one round trip to the furthest owner.
  *
  * An owner also stands for what earlier owners had logged. So the read waits until the owner's grant is here, with the
  * logs that it counts. That may reveal zones or owners that were not asked, and then the read starts a new round.
  *
- * For a group its leader answers, once a majority has confirmed that it still leads. Each new leader is asked again.
+ * For a group its leader responds, once a majority has confirmed that it still leads. Each new leader is asked again.
  */
 export class ConsistentReads {
   readonly #options: ConsistentReadsOptions;

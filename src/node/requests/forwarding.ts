@@ -73,7 +73,7 @@ interface Sent {
   isCancelled?: true;
 }
 
-/** A command for a group is sent once in each ballot, until a leader answers it. */
+/** A command for a group is sent once in each ballot, until a leader responds to it. */
 interface Attempts {
   /** See `GroupRoute`. */
   readonly number: number;
@@ -91,7 +91,7 @@ interface Retry {
 }
 
 /**
- * Forwards writes to the owner of their zone, and answers the client once this gateway has applied the result itself.
+ * Forwards writes to the owner of their zone, and responds to the client once this gateway has applied the result itself.
  * So clients read what they wrote where they wrote it.
  *
  * A command is forwarded until an owner takes it. When a gateway does not respond, it is not known whether it carried
@@ -127,7 +127,7 @@ export class Forwarding {
   }
 
   /**
-   * Takes a client's command: decides it here, or has it decided by its owner. Whoever owns the key, the client may have read
+   * Takes a client's command: decides it at this gateway, or has it decided by its owner. Whoever owns the key, the client may have read
    * its index at another server of this server's group.
    */
   command(token: number, command: Command, now: Instant): void {

@@ -64,7 +64,7 @@ export interface ForwardReply {
   readonly kind: 'forward-reply';
   readonly id: number;
   readonly outcome: CommandOutcome;
-  /** How far the owner has logged after the command. The other gateway answers its client once it has reached that. */
+  /** How far the owner has logged after the command. The other gateway responds to its client once it has reached that. */
   readonly position: LogPosition;
 }
 

@@ -19,7 +19,7 @@ export interface IntentRequestsOptions {
 
 type Told = (refusal: CommandOutcome | undefined, now: Instant) => void;
 
-/** A lock, with the gateway or group that renews its session as far as is known here. */
+/** A lock, with the gateway or group that renews its session as far as this gateway knows. */
 export interface NeededIntent extends Lock {
   readonly renewerId: string;
 }
@@ -47,7 +47,7 @@ export class IntentRequests {
 
   /**
    * The intents that must still be stored before `ownerId` decides a command. The result holds only for the present state, so
-   * the caller asks again when it decides. `intentsAt`: see `Forward`. `told`: those that are stored.
+   * the caller asks again when it decides. `intentsAt`: see `Forward`. `told`: the intents that are stored.
    */
   needed(
     command: Command,

@@ -28,10 +28,10 @@ interface Round {
 const searchesMax = 10_000;
 
 /**
- * Tells a session that has not arrived here from one that does not exist. Any gateway may have created it a moment ago, and
+ * Tells a session that has not arrived at this gateway from one that does not exist. Any gateway may have created it a moment ago, and
  * clients take "not found" as final.
  *
- * A search ends when the session or its tombstone is here, or when all other gateways have confirmed that nothing is missing.
+ * A search ends when the session or its tombstone has arrived, or when all other gateways have confirmed that nothing is missing.
  * Searches share these rounds of questions, one at a time.
  */
 export class SessionSearch {

@@ -35,7 +35,7 @@ export class Completeness {
     return this.#isComplete;
   }
 
-  /** To be called in each transaction. `hasAll`: nothing is missing here. Returns whether the gateway is complete from now on. */
+  /** To be called in each transaction. `hasAll`: this gateway lacks nothing. Returns whether the gateway is complete from now on. */
   update(hasAll: boolean, now: Instant): boolean {
     if (this.#isComplete) return false;
     this.#isComplete = hasAll && this.#isFounded && this.#replica.lostDots === undefined;

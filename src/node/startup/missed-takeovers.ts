@@ -27,7 +27,7 @@ export class MissedTakeovers {
     this.#reported.set(by, terms);
   }
 
-  /** Whether a live gateway has one that is not here yet. */
+  /** Whether a live gateway has one that this gateway lacks. */
   get areAwaited(): boolean {
     if (this.#reported.size === 0) return false;
     const known = new Set(takeoverTerms(this.#view));

@@ -66,7 +66,7 @@ interface LostEntries {
  * have reached a single one. A gateway that gets too few reports, as the only survivor of a power cut does, goes on after
  * `startupMsMax`.
  *
- * A zone may also have been taken over meanwhile. The check is not over while a gateway has reported a takeover that is not here.
+ * A zone may also have been taken over meanwhile. The check is not over while a gateway has reported a takeover that this gateway lacks.
  *
  * At a server of a group, a majority of that group is enough. The server then votes in the group at once. It leads, and logs
  * anything itself, only after the other live gateways, which alone know of a takeover if the whole group has restarted.

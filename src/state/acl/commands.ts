@@ -103,7 +103,7 @@ export interface AclTakeOver {
   readonly rules: readonly AclBindingRule[];
   /** What earlier parts have brought, and Consul has deleted since. */
   readonly removed?: readonly Pick<AclDelete, 'table' | 'id'>[];
-  /** Of the last part: how many entries all parts have left. Another number means that a second import has interfered. */
+  /** Set in the last part: how many entries all parts have left. Another number means that a second import has interfered. */
   readonly total?: number;
   /** The write pause in which Consul's lists were read. The part is refused if that pause is over. */
   readonly pauseId?: string;
@@ -409,7 +409,7 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
     if (row !== undefined && !isInCopy(view, row)) scope.delete(Kind.acl, row.key);
   }
   for (const policy of part.policies) {
-    // Those that every fleet has keep their rules of today.
+    // The built-in policies keep their present rules.
     const builtIn = builtInPolicies.find(({ id }) => id === policy.id);
     write(scope, 'policy', policy.id, {
       ...policy,
@@ -429,7 +429,7 @@ function takeOver(scope: WriteScope, part: AclTakeOver): AclOutcome {
 function expire(scope: WriteScope, ids: readonly string[] | undefined): AclOutcome {
   const tokens = ids?.flatMap((id) => getAcl(scope.view, 'token', id) ?? []) ?? listAcl(scope.view, 'token');
   for (const { row, value } of tokens) {
-    // The home deletes a copied token. Deleted here first, it would be fetched again.
+    // The home deletes a copied token. If this datacenter deleted it first, it would be fetched again.
     if (isOver(scope.view, value, scope.nowMs) && !isInCopy(scope.view, row)) scope.delete(Kind.acl, row.key);
   }
   return done;

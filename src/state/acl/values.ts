@@ -40,9 +40,9 @@ export interface AclToken extends AclGrants {
   readonly authMethod: string;
   /** The term of that method at the login. It is higher once the method was deleted, also if it was made again. */
   readonly authMethodTerm?: number;
-  /** RFC 3339, as answers show it. */
+  /** RFC 3339, as responses show it. */
   readonly createTime: string;
-  /** The same time twice: as answers show it, and in milliseconds since the epoch. '' and 0: it does not expire. */
+  /** The same time twice: as responses show it, and in milliseconds since the epoch. '' and 0: it does not expire. */
   readonly expirationTime: string;
   readonly expiresMs: number;
   /** Set for a token from Consul's legacy ACLs, which had rules of their own and no policies; otherwise both are ''. */
@@ -186,10 +186,10 @@ export function isOver(
   nowMs: number,
 ): boolean {
   if (isExpired(token, nowMs)) return true;
-  // The auth method of a copied token is its home's, even if one here has the same name.
+  // The auth method of a copied token is its home's, even if one in this datacenter has the same name.
   if (token.authMethod === '' || isDigestOnly(token.secretId)) return false;
   const method = view.get(Kind.acl, aclKey('auth-method', token.authMethod));
-  // One that never was here is not deleted: a fleet may have taken over its tokens alone.
+  // An auth method that this fleet never had does not count as deleted: a fleet may have imported only the method's tokens.
   if (method === undefined) return false;
   return token.authMethodTerm === undefined ? method.value === null : method.term > token.authMethodTerm;
 }

@@ -6,7 +6,7 @@ import { ownNodeTerm } from '../kinds.ts';
 // name must win over the one before, so the timeline of such registers has three parts: a generation that rises with
 // each switch, Consul's own timeline, and a code for the writer.
 
-/** Number of source timelines that fit into a generation. */
+/** Number of Consul's timelines that fit into a generation. */
 const timelinesPerGeneration = 2 ** 20;
 const writerCount = 4;
 const writerCode = { gateway: 0, source: 1, zone: 2 } as const;
@@ -55,7 +55,7 @@ export function nextOwnNodeTimeline(existing: Version | undefined, by: 'gateway'
 }
 
 /**
- * The version that a source's decision gets over the present row. `told`: its version if no gateway had the name.
+ * The version that a write of Consul gets over the present row. `told`: its version if no gateway had the name.
  */
 export function sourceVersionOver(
   existing: (Version & { readonly value: Uint8Array | null }) | undefined,

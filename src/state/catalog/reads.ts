@@ -16,8 +16,8 @@ import {
 } from './projections.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../values.ts';
 
-// Reads of the catalog. Each collects the index of its answer: the highest modify index of the rows that the
-// answer depends on, with tombstones and index floors. So the index grows with every change of the answer and with
+// Reads of the catalog. Each collects the index of its response: the highest modify index of the rows that the
+// response depends on, with tombstones and index floors. So the index grows with every change of the response and with
 // no other. Where no such row ever was, it is the index of the table. They take a step for each row, so their view
 // has to be a snapshot.
 
@@ -218,7 +218,7 @@ function withMember(rows: Iterable<Row>, member: Row | undefined): Iterable<Row>
 
 /**
  * Merges two lists that are ordered by key. Where both have a live row, that of `ofMembers` counts. The other one is
- * shown as deleted and not left out, so that the answer's index does not fall.
+ * shown as deleted and not left out, so that the response's index does not fall.
  */
 export function* mergedChecks<T extends { readonly key: string; readonly value: object | null }>(
   registered: Iterable<T>,

@@ -7,7 +7,7 @@ import { catalogKey, keySeparator } from './key.ts';
 import type { WriteScope } from '../write-scope.ts';
 
 /**
- * Does what a registration here would also do, after a catalog row was written with the version of Consul
+ * Does what a registration at a gateway would also do, after a catalog row was written with the version of Consul
  * or a snapshot: keeps indexes from falling and ends sessions.
  */
 export function applyCatalogSideEffects(scope: WriteScope, before: Row | undefined, after: Row): void {

@@ -25,7 +25,7 @@ export function noteLockTerms(
   }
 }
 
-/** For a live key, where only the tombstone of its session is here. */
+/** For a live key, where this gateway has only the tombstone of its session. */
 export function termsOfLock(view: ReadView, lock: Row): LockTerms {
   const row = view.get(Kind.lockTerms, lock.key);
   const noted = row?.value ? decodeValue<NotedTerms>(row.value) : undefined;

@@ -33,7 +33,7 @@ export interface MirrorRecord {
   readonly name?: string;
 }
 
-/** A batch from one source, with the progress that it completes. Both are committed together. */
+/** A batch from one Consul cluster, with the progress that it completes. Both are committed together. */
 export interface MirrorApply {
   readonly kind: 'mirror-apply';
   readonly source: string;
@@ -46,8 +46,8 @@ export interface MirrorConflict {
   readonly kind: Kind;
   readonly key: string;
   /**
-   * The version that is kept because it was written here under a higher term. All zero when Consul no longer
-   * decides this register, since its migration has reached the cutover, and there is no row.
+   * The version that is kept because it was written at the gateways under a higher term. All zero when Consul no longer
+   * owns this register, since its migration has reached the cutover, and there is no row.
    */
   readonly held: Version;
 }
@@ -80,7 +80,7 @@ export interface MirrorState {
 export const defaultSourceTerm = 0;
 
 /**
- * Applies what a source decided. What was written here under a higher term is kept, and so are locks held here; such
+ * Applies Consul's writes. What was written at the gateways under a higher term is kept, and so are locks held at the gateways; such
  * records are returned as conflicts.
  */
 export function applyMirror(scope: WriteScope, command: MirrorApply): MirrorOutcome {
@@ -172,8 +172,8 @@ function keepProgress(
 const nothingStored: Version = { term: 0, timeline: 0, stamp: 0 };
 
 /**
- * The row that was written here and is kept instead of applying the record. A node is kept while it has a service or
- * check that was registered here.
+ * The row that was written at the gateways and is kept instead of applying the record. A node is kept while it has a service or
+ * check that was registered at the gateways.
  */
 function keptInstead(
   scope: WriteScope,
@@ -187,7 +187,7 @@ function keptInstead(
 }
 
 /**
- * Whether a deletion concerns an old spelling of a name. Names are compared without case here, but with case by the
+ * Whether a deletion concerns an old spelling of a name. Names are compared without case at the gateways, but with case by the
  * reader of Consul: when an entry came back in another spelling, the end of the old one must not delete it.
  */
 function isRespelled(record: MirrorRecord, held: Row | undefined): boolean {
@@ -211,12 +211,12 @@ function readMirrorState(scope: WriteScope, source: string): MirrorState {
   return mirrorState(scope.view.get(Kind.copyProgress, source)?.value ?? null, source);
 }
 
-/** Committed progress of copying from a source; empty when nothing was copied from it. */
+/** Committed progress of copying from a Consul cluster; empty when nothing was copied from it. */
 export function mirrorState(value: Uint8Array | null, source: string): MirrorState {
   return value === null ? { source, timeline: 0, cursors: {} } : decodeValue<MirrorState>(value);
 }
 
-/** A live service or check of a node with a term above `aboveTerm`, that is, one registered here. */
+/** A live service or check of a node with a term above `aboveTerm`, that is, one registered at the gateways. */
 export function ownEntryOf(view: ReadView, node: string, aboveTerm: number): Row | undefined {
   if (getNode(view, node) === undefined) return undefined;
   for (const rows of [servicesOfNode(view, node), checksOfNode(view, node)]) {

@@ -32,7 +32,7 @@ export function phaseRules(view: ReadView): readonly PhaseRule[] {
   return rules;
 }
 
-/** The source of the migration; undefined before one was set. */
+/** The Consul cluster that is migrated; undefined before one was set. */
 export function migrationSource(view: ReadView): MigrationSource | undefined {
   const value = view.get(Kind.migration, sourceKey)?.value;
   return value ? decodeValue<MigrationSource>(value) : undefined;

@@ -189,7 +189,7 @@ function restoreSealingKeys(scope: WriteScope, archive: ReadView): void {
   for (const { id, bytes } of sealingKeys(archive)) scope.put(Kind.sealingKey, id, bytes);
 }
 
-/** Restores the progress of copying from a source, which must match the restored registers. */
+/** Restores the progress of copying from Consul, which must match the restored registers. */
 function restoreMirrorProgress(scope: WriteScope, archive: ReadView): void {
   for (const row of rowsInPages(archive, Kind.copyProgress)) {
     if (row.value !== null) scope.put(Kind.copyProgress, row.key, row.value, row.ix);

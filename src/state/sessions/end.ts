@@ -6,7 +6,7 @@ import type { WriteScope } from '../write-scope.ts';
 
 /**
  * What follows from the end of a session, as far as this gateway decides it: its locks are released, and its prepared
- * queries are deleted. `session` is left out where only its tombstone is here.
+ * queries are deleted. `session` is left out where this gateway has only its tombstone.
  */
 export function releaseHoldings(scope: WriteScope, id: string, session?: SessionValue): void {
   releaseLocks(scope, id, session);

@@ -21,7 +21,7 @@ export interface SessionCreate {
 export interface SessionDestroy {
   readonly kind: 'session-destroy';
   readonly id: string;
-  /** Its time has passed here. If it has another owner by now, that one may have renewed it, and nothing happens. */
+  /** Its time has passed at this gateway. If it has another owner by now, that one may have renewed it, and nothing happens. */
   readonly isExpiry?: true;
 }
 
@@ -75,7 +75,7 @@ type NamedSession = Pick<SessionValue, 'id' | 'name' | 'node' | 'paired' | 'sour
 
 /**
  * Sets the checks of type `session` that name this session, after it was created or destroyed: they pass while a session
- * of that name lives on their node. Only those that this gateway may write; their owner sets the others when it learns
+ * of that name exists on their node. Only those that this gateway may write; their owner sets the others when it learns
  * of the session.
  */
 export function updateSessionChecks(scope: WriteScope, session: NamedSession): void {
@@ -126,7 +126,7 @@ export function sessionsOfNode(view: ReadView, node: string): readonly Row[] {
 
 /**
  * Destroys this gateway's sessions on a node that depend on a check which was removed or became critical. Those of other
- * gateways are destroyed there: until then their clients can renew them, so they keep their locks.
+ * gateways are destroyed by those gateways: until then their clients can renew them, so they keep their locks.
  */
 export function invalidateSessionsOfCheck(scope: WriteScope, node: string, checkId: string): void {
   // The serfHealth of a replaced agent says nothing about the sessions that were created at its successor.

@@ -65,7 +65,7 @@ export class SessionTimers {
     }
   }
 
-  /** Restarts the full time of a session. Returns false when no session of this id expires here. */
+  /** Restarts the full time of a session. Returns false when no session of this id expires at this gateway. */
   renew(id: string, nowMs: number): boolean {
     const timer = this.#deadlines.get(id);
     if (timer === undefined) return this.#stopped.has(id);

@@ -23,11 +23,11 @@ export interface Shares {
   readonly acl: boolean;
 }
 
-/** What a follower must know to answer as the home would. */
+/** What a follower must know to respond as the home would. */
 export interface HomeFacts {
   /** The services that the copy covers. Empty for other feeds. */
   readonly services: readonly string[];
-  /** The id of the cluster whose ACLs are in force at home; `off`; or `consul` while those of a migration's source are. */
+  /** The id of the cluster whose ACLs are in force at home; `off`; or `consul` while those of the Consul that is being migrated are. */
   readonly acls: string;
   readonly defaultPolicy: 'allow' | 'deny';
   readonly keyListPolicy: boolean;

@@ -27,7 +27,7 @@ export interface ZonePlace {
 /**
  * Makes this gateway the owner of a zone, or of a longer prefix in it, when the present owner is gone, or when this
  * gateway was granted the zone and will never receive the rest of the earlier owner's log. Only on an operator's
- * order: writes of the earlier owner that have not arrived here become conflicts.
+ * command: writes of the earlier owner that have not arrived at this gateway become conflicts.
  */
 export interface ZoneTakeover {
   readonly kind: 'zone-takeover';

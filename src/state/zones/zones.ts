@@ -26,7 +26,7 @@ export interface Zone {
 /** Whether the writer of a record was allowed to write it, as far as this gateway knows the grants. */
 export type WriterStanding =
   | { readonly kind: 'legitimate' }
-  /** Written under a grant that has not arrived here. */
+  /** Written under a grant that has not arrived at this gateway. */
   | { readonly kind: 'unknown' }
   /** Its writer did not own the zone at that term. This is a defect of the writer. */
   | { readonly kind: 'stranger' }
@@ -93,7 +93,7 @@ export class Zones {
     return this.#everGranted;
   }
 
-  /** Whether any zone was ever lent to a migration's source. */
+  /** Whether any zone was ever lent to Consul in a migration. */
   get everLent(): boolean {
     return this.#everLent;
   }
@@ -298,7 +298,7 @@ export function isComplete({ chain }: Zone): boolean {
 }
 
 /**
- * Whether a grant lends registers of a kind to a migration's source: keys, catalog entries and prepared queries, never
+ * Whether a grant lends registers of a kind to Consul in a migration: keys, catalog entries and prepared queries, never
  * the migration's own rules. All but keys are lent only with the zone of external nodes itself.
  */
 export function lends({ prefix, lent }: ZoneValue, kind: number): boolean {

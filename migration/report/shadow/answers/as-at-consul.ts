@@ -21,7 +21,7 @@ export async function isAsAtConsul(
       method === 'GET' && caller && asked({ method, url, body: new Uint8Array(), caller, token })?.request;
     const read = request ? readKindOf(request, datacenter) : undefined;
     const question = request && read && asQuestion(request, read);
-    // A write cannot be repeated, but Consul's own policies have refused it. A request to the agent names another node there.
+    // A write cannot be repeated, but Consul's own policies have refused it. A request to the agent names another node at Consul.
     if (!question) return (outcome === '403' || isDenied === true) && kind !== 'agent' ? true : undefined;
     const verdict = await look(question);
     if (verdict?.kind === 'differs') return verdict.difference === 'access' ? false : undefined;

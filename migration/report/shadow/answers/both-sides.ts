@@ -43,9 +43,9 @@ export interface ClientAnswer {
   readonly weight: number;
 }
 
-/** One comparison of both sides: source, gateway, and Consul again where they differ. */
+/** One comparison of both sides: Consul, the gateway, and Consul again where they differ. */
 export interface Look {
-  /** The latest answer of Consul. */
+  /** The latest response of Consul. */
   readonly source: NormalizedAnswer;
   readonly here: NormalizedAnswer;
   readonly verdict: AnswerComparison;
@@ -54,7 +54,7 @@ export interface Look {
 }
 
 /**
- * Asks both sides a client's question again and compares their answers. What the responses tell beside their content is
+ * Asks both sides a client's question again and compares their responses. What the responses tell beside their content is
  * counted, too: latencies and errors. Undefined: a side did not respond, or at too great a length.
  */
 export class BothSides {
@@ -127,7 +127,7 @@ export class BothSides {
     );
   }
 
-  /** Of entries that one side alone shows, those that the other side has and hides from this client are of kind `access`. */
+  /** An entry that only one side shows, and that the other side has but hides from this client, is a difference of kind `access`. */
   async #withRights(
     question: Question,
     verdict: AnswerComparison,
@@ -196,7 +196,7 @@ async function readSource(
   return { status, index: metaOf(answer).index ?? 0, body, contentType: header('content-type') };
 }
 
-/** Whether a comparison found anything but equal answers. */
+/** Whether a comparison found anything but equal responses. */
 export function needsAnotherLook(verdict: AnswerComparison): boolean {
   return verdict.kind === 'differs' || verdict.kind === 'undecided';
 }

@@ -3,14 +3,14 @@ import { forEach, type Steps } from '../../../../src/kernel/steps.ts';
 import type { MismatchKind } from '../../evidence/snapshot.ts';
 import type { NormalizedEntry, NormalizedAnswer } from './normalize.ts';
 
-// Three answers are compared: Consul's, the gateway's, and Consul's once more. Each entry of the gateway's answer
+// Three responses are compared: Consul's, the gateway's, and Consul's once more. Each entry of the gateway's response
 // may agree with either of Consul's. Where these two differ and the gateway agrees with neither, nothing can be said.
 
 export type AnswerComparison =
   | { readonly kind: 'matched' }
   /** The responses differ only in what the rules leave out. */
   | { readonly kind: 'ignored' }
-  /** Consul changed between its two answers. */
+  /** Consul changed between its two responses. */
   | { readonly kind: 'undecided' }
   | { readonly kind: 'differs'; readonly difference: MismatchKind; readonly entries: Differences };
 
@@ -32,7 +32,7 @@ export interface Difference {
   readonly here: string;
 }
 
-/** Ids of differences that concern a whole answer. No entry has such an id. */
+/** Ids of differences that concern a whole response. No entry has such an id. */
 const wholeAnswer = {
   status: '\u0000status',
   order: '\u0000order',
@@ -40,7 +40,7 @@ const wholeAnswer = {
   contentType: '\u0000type',
 } as const;
 
-/** Whether a difference is about one entry, and not about a whole answer. */
+/** Whether a difference is about one entry, and not about a whole response. */
 export function isEntryId(id: string): boolean {
   return id !== '' && !id.startsWith('\u0000');
 }
@@ -62,7 +62,7 @@ const severity: readonly MismatchKind[] = [
   'metadata-only',
 ];
 
-/** Compares the gateway's answer with two of Consul: one read before it and one after it. They may be the same. */
+/** Compares the gateway's response with two of Consul: one read before it and one after it. They may be the same. */
 export function* compareAnswers(
   before: NormalizedAnswer,
   here: NormalizedAnswer,
@@ -102,7 +102,7 @@ export function* compareAnswers(
         (side) => fingerprintOf(side.entries.get(id)),
       );
     yield* forEach(before.entries.keys(), compareEntry);
-    // An entry that Consul alone has, and only in its later answer, is no difference.
+    // An entry that Consul alone has, and only in its later response, is no difference.
     yield* forEach(here.entries.keys(), (id) => {
       if (!before.entries.has(id)) compareEntry(id);
     });

@@ -21,7 +21,7 @@ import { unpackedBytesMax } from '../limits.ts';
 import type { SideAnswer } from './normalize.ts';
 import { defaultReadOptions } from '../../../../compat/wire/read-options.ts';
 
-/** How this gateway would answer, asked inside the process: its own routes over its own state. */
+/** How this gateway would respond, asked inside the process: its own routes over its own state. */
 export interface GatewayReader {
   /**
    * Serves a GET out of one consistent state. `path`: percent-encoded, with its query. Undefined: no endpoint that

@@ -52,11 +52,11 @@ export interface NormalizedAnswer {
 export interface NormalizeContext {
   /** Node names of the fleet's gateways, in lower case. These nodes are left out: they are no copies. */
   readonly gatewayNodes: NodeNames;
-  /** For answers of a gateway: Consul's ModifyIndex behind the index that the gateway shows for a key. */
+  /** For responses of a gateway: Consul's ModifyIndex behind the index that the gateway shows for a key. */
   readonly versionHere?: (key: string, shownIndex: number) => number | undefined;
 }
 
-/** Undefined: the body is not what this endpoint answers, but for instance a proxy's error page. */
+/** Undefined: the body is not what this endpoint returns, but for instance a proxy's error page. */
 export function* normalizeAnswer(
   question: Question,
   answer: SideAnswer,
@@ -72,7 +72,7 @@ export function* normalizeAnswer(
     isOrdered: false,
     leftOut: '',
   };
-  // For a key that is not there 404 is the true answer, without entries.
+  // For a key that is not there 404 is the true response, without entries.
   if (status === 404 && question.of === 'kv') return none;
   if (status !== 200) return { ...none, entries: new Map([['', textEntry(textOf(body))]]) };
   const content = yield* contentOf(question, answer, context);
@@ -218,7 +218,7 @@ function* serviceNames(services: JsonObject): Steps<Content> {
   return { entries, isOrdered: false, leftOut: renderJson(services['consul'] ?? null) };
 }
 
-/** The endpoints answer `null`, or a node with its services: in an object by id, or in a list. */
+/** The endpoints return `null`, or a node with its services: in an object by id, or in a list. */
 function* nodeEntries(value: JsonValue, context: NormalizeContext): Steps<Content> {
   const entries = new Map<string, NormalizedEntry>();
   if (!isJsonObject(value) || !isJsonObject(value['Node'])) return { entries, isOrdered: false, leftOut: '' };

@@ -38,7 +38,7 @@ export interface ReadSummary {
   /** Monotonic milliseconds. */
   readonly startMs: number;
   readonly endMs: number;
-  /** The answer itself, for a sample; undefined: it is not at hand. */
+  /** The response itself, for a sample; undefined: it is not at hand. */
   readonly answer: () => NormalizedAnswer | undefined;
 }
 
@@ -48,7 +48,7 @@ const sampleKinds = {
   indexRegressions: 'index-regression',
 } as const;
 
-/** Checks what clients may expect of their own operations here: session guarantees, and linearizability of some keys. */
+/** Checks what clients may expect of their own operations at the gateways: session guarantees, and linearizability of some keys. */
 export class ClientGuarantees {
   readonly #options: ClientGuaranteesOptions;
   readonly #sessions: SessionGuarantees;
@@ -180,7 +180,7 @@ function allowsStale({ query }: ApiRequest): boolean {
   return query.has('stale') || query.has('max_stale');
 }
 
-/** Who a request is from. Tokens are not kept in clear. */
+/** Identifies the client of a request. Tokens are not kept in clear. */
 function sessionOf({ remoteAddress, token }: ApiRequest): string {
   return wideHashOf(`${remoteAddress}\n${token}`);
 }

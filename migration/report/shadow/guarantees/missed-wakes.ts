@@ -19,7 +19,7 @@ interface Seen {
 export class MissedWakes {
   readonly #seen = new LRUCache<string, Seen>({ max: questionsMax });
 
-  /** Whether a change since the last response to this question was missed; undefined: nothing changed, or that answer is newer. */
+  /** Whether a change since the last response to this question was missed; undefined: nothing changed, or that response is newer. */
   *check(questionId: string, answer: NormalizedAnswer, readMs: number): Steps<boolean | undefined> {
     const fingerprint = yield* fingerprintOf(answer);
     const before = this.#seen.get(questionId);

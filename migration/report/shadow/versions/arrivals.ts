@@ -77,7 +77,7 @@ export class Arrivals {
     }
   }
 
-  /** Tells a change that this gateway has logged. Of one that replication has found, only the lag bounds the time. */
+  /** Tells a change that this gateway has logged. For a change that replication has found, only the lag bounds the time. */
   committed({ kind, key, ix, term, timeline, stamp, origin }: Row, isFromConsul: boolean, skipped = 0): void {
     const rule = this.#ruleOf(kind, key);
     const atMs = this.#context.gateway.clock.monoMs();
@@ -109,7 +109,7 @@ export class Arrivals {
     });
   }
 
-  /** Tells what a client's write has changed in the catalog: the entries that have arrived here since it began. */
+  /** Tells what a client's write has changed in the catalog: the entries that have arrived at this gateway since it began. */
   relayed({ entries, startedMs, sourceMs: atMs }: RelayedChange): void {
     for (const { kind, key } of entries) {
       const row = this.#context.gateway.view.get(kind, key);
