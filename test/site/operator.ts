@@ -5,7 +5,7 @@ import { Rng } from '../sim/lib/rng.ts';
 import { patientFlags } from '../support/patience.ts';
 import { seed } from '../support/seed.ts';
 import { shortenBypassWindow } from '../support/short-waits.ts';
-import { hasNamedProblem, isCausedByTheDay, isOverloaded } from './diff-verdict.ts';
+import { isCausedByTheDay } from './diff-verdict.ts';
 import type { Machine, Site } from './site.ts';
 import { Terminal } from './terminal.ts';
 
@@ -90,15 +90,14 @@ export class Operator {
     this.report(
       `With GRAPEVINE_SEED=${seed} it was killed after: ${killed.stdout.trim().split('\n').at(-1)}`,
     );
-    let [said, overloaded] = [killed.stdout, false];
+    let said = killed.stdout;
     const again = async (code: number, end: string): Promise<void> => {
       const { stdout, ...ended } = await this.terminal.script(line);
       said += stdout;
-      overloaded ||= isOverloaded();
       writeFileSync(join(site.logs, `${line.replaceAll(/\W+/g, '-')}.log`), said);
       // The diff is the script's last step.
-      if (stdout.includes('Stopped: the diff has found') && isCausedByTheDay(stdout, overloaded))
-        this.report(`The operator accepts this:\n${stdout.match(/^ +WORSE .*/gm)?.join('\n')}`);
+      if (stdout.includes('Stopped: the diff has found') && isCausedByTheDay(stdout))
+        this.report(`The operator accepts this: ${/^WORSE: .*/m.exec(stdout)?.[0]}`);
       else assert.ok(ended.code === code && stdout.includes(end), `"${line}" has printed:\n${said}`);
     };
     if (down !== undefined) {
@@ -108,10 +107,7 @@ export class Operator {
       await site.untilWritable(down);
     }
     await again(0, '== Done');
-    if (overloaded)
-      this.report('This machine is overloaded, so the operator accepts full cores and slow clients.');
-    assert.ok(!hasNamedProblem(said, overloaded), said);
-    assert.doesNotMatch(said, /Forced:|Welcome|Goodbye|\bNaN\b/);
+    assert.doesNotMatch(said, /has named a problem for a minute|Forced:|Welcome|Goodbye|\bNaN\b/);
     for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
     return said;
   }
