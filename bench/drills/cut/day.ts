@@ -201,7 +201,7 @@ export class Day {
   /** New machines, with nothing but Grapevine's package. */
   async #addGateways(region: Region): Promise<readonly Machine[]> {
     const added: Machine[] = [];
-    for (let n = 1; n <= this.form.servers; n++)
+    for (let n = 1; n <= this.form.gateways[region]; n++)
       added.push(await this.site.add(`${region}-${n}`, 'gateway', region));
     await Promise.all(added.map(({ system }) => system.run('dpkg -i /var/cache/grapevine-1.deb')));
     return added;

@@ -123,7 +123,7 @@ export const finish: Step = {
   name: 'finish',
   claim: 'The second script turns Consul off',
   isNeeded: true,
-  mayLose: ({ servers }) => (servers === 1 ? inRestartOfOnlyGateway : inRestarts),
+  mayLose: ({ gateways }) => (gateways.eu === 1 ? inRestartOfOnlyGateway : inRestarts),
   async run(day) {
     await day.operator.type(next(day, /migrate finish/));
     await day.operator.script(next(day, /finish\.sh$/));
