@@ -20,11 +20,20 @@ export function wantedLocks(command: Command): readonly WantedLock[] {
 
 /** What Consul responds to a command if these of its locks are in their lock-delay. Undefined: there are none. */
 export function delayRefusal(command: Command, delayed: readonly WantedLock[]): CommandOutcome | undefined {
-  if (delayed.length === 0) return undefined;
+  return refusal(command, delayed, ' due to lock delay');
+}
+
+/** The same for locks that another session holds. */
+export function heldRefusal(command: Command, held: readonly WantedLock[]): CommandOutcome | undefined {
+  return refusal(command, held, ', lock is already held');
+}
+
+function refusal(command: Command, locks: readonly WantedLock[], why: string): CommandOutcome | undefined {
+  if (locks.length === 0) return undefined;
   if (command.kind !== 'txn') return { kind: 'kv', applied: false };
-  const errors = delayed.map(({ key, opIndex }) => ({
+  const errors = locks.map(({ key, opIndex }) => ({
     opIndex,
-    what: `failed to lock key ${JSON.stringify(key)} due to lock delay`,
+    what: `failed to lock key ${JSON.stringify(key)}${why}`,
   }));
   return { kind: 'txn', results: [], errors };
 }

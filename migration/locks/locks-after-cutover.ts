@@ -1,6 +1,7 @@
 import { getKv } from '../../src/state/kv/kv.ts';
 import { lockDelayMsMax } from '../../src/state/kv/lock-delays.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
+import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { isLockDelay, putOp, txnBody } from '../consul/write/consul-txn.ts';
 import { lastMoveMs } from '../fleet/last-move.ts';
@@ -17,7 +18,7 @@ const noSession = '00000000-0000-0000-0000-000000000000';
 
 /** `unknown`: the lock is neither granted nor refused, since `false` would tell the client that it is taken. */
 export type LockCheck =
-  | { readonly kind: 'free' | 'delayed' }
+  | { readonly kind: 'free' | 'delayed' | 'held' }
   | { readonly kind: 'unknown'; readonly text: string };
 
 /**
@@ -63,7 +64,7 @@ export class LocksAfterCutover {
     return getKv(gateway.view, key)?.ix !== session.toLowerCase();
   }
 
-  async check({ key }: WantedLock): Promise<LockCheck> {
+  async check({ key, session }: WantedLock): Promise<LockCheck> {
     const { gateway, phases, consul } = this.#context;
     const endMs = this.#lastEndMs;
     const [atConsul, isKept] = await Promise.all([
@@ -76,6 +77,10 @@ export class LocksAfterCutover {
       if (endMs === this.#lastEndMs) this.#cleared.add(key);
       return { kind: 'free' };
     }
+    // Whatever is in doubt, a lock that another session holds would not be granted.
+    const holder = getKv(gateway.view, key)?.ix ?? '';
+    const isTaken = holder !== '' && holder !== session.toLowerCase();
+    if (atConsul !== 'delayed' && isTaken && getSession(gateway.view, session)) return { kind: 'held' };
     const doubt = isSilent
       ? 'Consul does not say whether a lock-delay from before the cutover still runs'
       : 'a client of Consul could still take it too';

@@ -46,8 +46,8 @@ import type { CopyAge } from './copy-age.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { joinRoutings, routingBelow, routingOfKey, type KeyRouting } from './key-routing.ts';
 import { LentLockDelays } from '../locks/lent-lock-delays.ts';
-import { delayRefusal, wantedLocks } from '../locks/lock-refusal.ts';
-import { LocksAfterCutover } from '../locks/locks-after-cutover.ts';
+import { delayRefusal, heldRefusal, type WantedLock, wantedLocks } from '../locks/lock-refusal.ts';
+import { type LockCheck, LocksAfterCutover } from '../locks/locks-after-cutover.ts';
 import { MergedLists } from './merged-lists.ts';
 import { mixedTree, mixedTxn } from './mixed-authority.ts';
 import { noSource, ownReplyOf } from './replies.ts';
@@ -464,10 +464,8 @@ export class KeyRouter {
     const write = async (): Promise<Reply> => {
       await Promise.allSettled(missing.map(async ({ session }) => sessions?.adopt(session)));
       const checks = await Promise.all(inDoubt.map((lock) => this.#afterCutover.check(lock)));
-      const refusal = delayRefusal(
-        own.command,
-        inDoubt.filter((_, i) => checks[i]?.kind === 'delayed'),
-      );
+      const found = (kind: LockCheck['kind']): WantedLock[] => inDoubt.filter((_, i) => checks[i]?.kind === kind);
+      const refusal = delayRefusal(own.command, found('delayed')) ?? heldRefusal(own.command, found('held'));
       const unknown = checks.find((check) => check.kind === 'unknown');
       if (refusal === undefined && unknown !== undefined) return failure(500, unknown.text);
       return own.reply(refusal ?? (await gateway.propose(own.command)));

@@ -441,6 +441,23 @@ test('a contender at Consul that wins a lock before the keeper has it is never a
     expect([lock.isKept(), await lock.acquire(owner, second)]).toEqual([true, 'true']);
   }));
 
+test('a rival for a held lock gets `false` before the keeper has the lock, as it would from Consul', () =>
+  play(async (scene) => {
+    const { fleet, owner, other } = scene;
+    const { migration } = fleet;
+    const lock = lockOf(scene);
+    const [holder, rival] = [await lock.session(owner), await lock.session(owner)];
+    await lock.acquire(owner, holder);
+    migration.onStage = (_, { stage }) => {
+      // The keeper waits for this gateway.
+      if (stage === 'step') loseEntries(fleet, other, 5000);
+    };
+    migration.step(owner, prefix, () => {});
+    await scene.pass(2500);
+    expect([migration.phaseOf(owner, prefix), lock.isKept()]).toEqual(['cutover', false]);
+    expect([await lock.acquire(owner, rival), entryAt(owner, key)?.session]).toEqual(['false', holder]);
+  }));
+
 test('a lock-delay that runs at Consul goes on after the cutover, also for a deleted key and after a restart', () =>
   play(async (scene) => {
     const { fleet, owner, other, cutOver, pass } = scene;
