@@ -68,6 +68,26 @@ test('a cutover with more held keys than fit into a write pause can be rolled ba
     plan,
   ));
 
+test('a rollback over a slow link fits into its write pause while two queues grow, and keeps their order', () =>
+  play(
+    async (scene) => {
+      const { migration, queue } = scene.fleet;
+      const clients = clientsOf(scene);
+      await clients.cutOver(await clients.session('release'), [`${prefix}leader`]);
+      // Consul takes seven transactions a second, and clients create eight keys.
+      migration.links.proxy = () => 130;
+      const [jobs, mails] = [keysOf('jobs', 600), keysOf('mails', 600)];
+      for (const keys of [jobs, mails])
+        for (const [n, key] of keys.entries()) queue.after(250 * n, () => clients.put(`/v1/kv/${key}`, 'x'));
+      await scene.pass(45_000);
+      expect(await clients.rollBack()).toMatchObject({ result: 'done' });
+      const indexes = jobs.slice(0, 180).map((key) => must(migration.source.entry(key)).createIndex);
+      expect(indexes).toEqual([...new Set(indexes)].toSorted((a, b) => a - b));
+    },
+    0,
+    { ...plan, requestsPerSecondMax: 200 },
+  ));
+
 test('among many held locks, a client of Consul gets no free one before the write pause of a rollback', () =>
   play(
     async (scene) => {

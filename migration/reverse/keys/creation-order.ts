@@ -16,8 +16,8 @@ const folderOf = (key: string): string => key.slice(0, key.lastIndexOf('/') + 1)
 /** The new keys of one batch. */
 export interface Creations {
   readonly choose: BatchBounds['choose'];
-  /** `choose` takes only keys that may have one index at Consul. */
-  readonly shareTransaction: boolean;
+  /** Keys of one rank share a transaction, and a lower rank goes first. */
+  readonly rankOf: (key: string, born: number) => number;
 }
 
 /**
@@ -34,6 +34,7 @@ export class CreationOrder {
   readonly #early = new Set<string>();
   /** The time spent on batches since one last took the whole queue. */
   #behindMs = 0;
+  #hasLeftKeys = false;
   readonly #flooded = new Set<string>();
   readonly #onFlooded: (folder: string) => void;
 
@@ -76,25 +77,38 @@ export class CreationOrder {
     if (this.#behindMs < behindMsMax) {
       const commands = new Set<number>();
       return {
-        shareTransaction: false,
+        rankOf: (_, born) => born,
         choose: (_, born) => (commands.add(born).size > creationsPerBatch ? 'stop' : 'take'),
       };
     }
     this.#findFloods(waiting);
-    const firstBorn = new Map<string, number>();
+    const commandsByFolder = new Map<string, number[]>();
     return {
-      shareTransaction: true,
+      rankOf: (key, born) => 1 + Math.max(0, commandsByFolder.get(folderOf(key))?.indexOf(born) ?? 0),
       choose: (key, born) => {
         const folder = folderOf(key);
-        if (!firstBorn.has(folder)) firstBorn.set(folder, born);
-        return firstBorn.get(folder) === born || this.#flooded.has(folder) ? 'take' : 'skip';
+        const commands = commandsByFolder.get(folder) ?? [];
+        if (this.#flooded.has(folder) || commands.includes(born)) return 'take';
+        if (commands.length === creationsPerBatch) return 'skip';
+        commandsByFolder.set(folder, [...commands, born]);
+        return 'take';
       },
     };
   }
 
-  noteBatch(tookMs: number, hasLeftKeys: boolean): void {
-    this.#behindMs = hasLeftKeys ? this.#behindMs + tookMs : 0;
-    if (!hasLeftKeys) this.#flooded.clear();
+  /** Whether the last batch has left keys in the queue. */
+  get isBehind(): boolean {
+    return this.#hasLeftKeys;
+  }
+
+  /** `isAwaited`: a rollback waits, so folders that share transactions go on doing so. Otherwise the backlog would return. */
+  noteBatch(tookMs: number, hasLeftKeys: boolean, isAwaited = false): void {
+    this.#hasLeftKeys = hasLeftKeys;
+    if (hasLeftKeys) this.#behindMs += tookMs;
+    else {
+      this.#behindMs = isAwaited && this.#behindMs >= behindMsMax ? behindMsMax : 0;
+      this.#flooded.clear();
+    }
   }
 
   #findFloods(waiting: Iterable<string>): void {

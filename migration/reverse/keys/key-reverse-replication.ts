@@ -72,6 +72,8 @@ export interface KeyReverseReplication extends MigrationPart {
 const handOverMs = 10_000;
 /** How long a twin may outlive its session. */
 const twinEndMs = 3000;
+/** A backlog that takes this long leaves most of the default write pause to the locks. */
+const shortBacklogMs = 500;
 
 /** `untilApplied`: resolves once all gateways have applied the step of a rule, or have had their time. */
 export function openKeyReverseReplication(
@@ -239,6 +241,18 @@ export function openKeyReverseReplication(
     return until(gateway.clock, isCaughtUp, waitMs);
   };
 
+  /** What clients write during one catch-up is left for the write pause. So it is repeated until it is short, or gets no shorter. */
+  const shortenBacklog = async (prefix: string, waitMs: number): Promise<void> => {
+    const endMs = gateway.clock.monoMs() + waitMs;
+    for (let lastMs = Infinity; ;) {
+      const startMs = gateway.clock.monoMs();
+      if (!(await caughtUp(prefix, Math.max(0, endMs - startMs)))) return;
+      const tookMs = gateway.clock.monoMs() - startMs;
+      if (tookMs <= shortBacklogMs || (tookMs >= lastMs && running.get(prefix)?.isBehind !== true)) return;
+      lastMs = tookMs;
+    }
+  };
+
   return {
     start: () => {
       stops.push(gateway.onCommit(onCommit), phases.onChange(realign));
@@ -260,10 +274,12 @@ export function openKeyReverseReplication(
 
     sweep: (prefix) => runningAt(prefix).then((one) => one.sweep()),
     prepareLocks: async (prefix, waitMs) => {
+      const endMs = gateway.clock.monoMs() + waitMs;
+      await shortenBacklog(prefix, waitMs / 4);
       const { locks } = await runningAt(prefix);
       locks.prepare();
       // Without time left, the coordinator has given up already.
-      const isPrepared = waitMs > 0 && (await caughtUp(prefix, waitMs));
+      const isPrepared = waitMs > 0 && (await caughtUp(prefix, endMs - gateway.clock.monoMs()));
       // No twin ends in the write pause.
       if (isPrepared) await until(gateway.clock, () => !locks.hasEndedHolder, twinEndMs);
       else locks.keep();

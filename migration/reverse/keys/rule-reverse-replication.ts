@@ -184,9 +184,16 @@ export class RuleReverseReplication {
   /** How long the queued keys still wait for others. */
   get #gatherMs(): number {
     const nowMs = this.#options.gateway.clock.monoMs();
-    const isUrgent =
-      this.#queue.queued >= keysPerBatch || nowMs < this.#hurryUntilMs || this.locks.isRollingBack;
+    const isUrgent = this.#queue.queued >= keysPerBatch || this.#isAwaited;
     return isUrgent ? 0 : Math.max(0, this.#gatherUntilMs - nowMs);
+  }
+
+  get #isAwaited(): boolean {
+    return this.#options.gateway.clock.monoMs() < this.#hurryUntilMs || this.locks.isRollingBack;
+  }
+
+  get isBehind(): boolean {
+    return this.#order.isBehind;
   }
 
   /** To be called with each key of the rule that a commit has written. */
@@ -530,7 +537,7 @@ export class RuleReverseReplication {
   async #copySome(termCheck: IndexCheck): Promise<void> {
     const { view, clock } = this.#options.gateway;
     const startMs = clock.monoMs();
-    const { choose, shareTransaction } = this.#order.nextBatch(this.#queue.newKeys());
+    const { choose, rankOf } = this.#order.nextBatch(this.#queue.newKeys());
     const taken = this.#queue.take(
       { keys: keysPerBatch, bytes: txnValueBytesMax, choose },
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
@@ -546,10 +553,10 @@ export class RuleReverseReplication {
         const kept = this.locks.keeping(write);
         // A deletion at Consul would release the keeper's lock, unless the same transaction takes it again.
         const mayDelete = write.index === 0 || kept.ops !== undefined || !this.locks.keeps(write.key);
-        return born !== undefined && mayDelete ? { ...kept, born: shareTransaction ? 1 : born } : kept;
+        return born !== undefined && mayDelete ? { ...kept, born: rankOf(write.key, born) } : kept;
       });
       const isDone = await this.#writeAll(termCheck, writes);
-      this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys);
+      this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys, this.#isAwaited);
       if (!isDone) return taken.failed();
       taken.done();
       this.locks.copied(taken.keys);

@@ -4,28 +4,38 @@ import { KeyQueue } from '../../../../migration/reverse/keys/key-queue.ts';
 import { transactionsOf } from '../../../../migration/reverse/keys/source-writes.ts';
 import { LiveGateway } from '../../../support/live-gateway.ts';
 
+const content = { value: Buffer.from('job'), flags: 0n };
+
 /** Reverse replication that has been behind for so long. */
 function backlog(behindMs: number) {
   const flooded: string[] = [];
   const order = new CreationOrder(new LiveGateway().view, 100, (folder) => flooded.push(folder));
   const queue = new KeyQueue(() => 0, 10_000);
   order.noteBatch(behindMs, true);
-  let born = 0;
+  let [born, batches] = [0, 0];
   return {
     flooded,
     queue,
     create(count: number, ...folders: string[]): void {
       for (let at = 0; at < count; at++) for (const folder of folders) queue.add(`${folder}/${at}`, ++born);
     },
+    batches: () => batches,
     /** The keys that each transaction creates, until the queue is empty. */
-    drain(): (readonly string[])[] {
+    drain(isAwaited = false): (readonly string[])[] {
       const transactions: (readonly string[])[] = [];
       while (queue.queued > 0) {
-        const { choose, shareTransaction } = order.nextBatch(queue.newKeys());
+        const { choose, rankOf } = order.nextBatch(queue.newKeys());
         const taken = queue.take({ keys: 60, bytes: 1000, choose }, () => 1);
-        transactions.push(...(shareTransaction ? [taken.keys] : taken.keys.map((key) => [key])));
+        const writes = taken.keys.map((key) => {
+          const index = taken.born.get(key);
+          return index === undefined
+            ? { key, content: null, index: 5 }
+            : { key, content, index: 0, born: rankOf(key, index) };
+        });
+        transactions.push(...transactionsOf(writes).map((some) => some.map(({ key }) => key)));
         taken.done();
-        order.noteBatch(0, queue.queued > 0);
+        batches += 1;
+        order.noteBatch(0, queue.queued > 0, isAwaited);
       }
       return transactions;
     },
@@ -49,6 +59,26 @@ test('during a backlog folders share transactions, and each keeps its order', ()
   expect([transactions.length, jobsOf(transactions), flooded]).toEqual([499, jobs(499), []]);
 });
 
+test('during a backlog one batch, which reads its keys at Consul once, creates 16 keys of each folder', () => {
+  const { create, drain, batches } = backlog(10_000);
+  create(160, 'logs', 'jobs');
+  expect([drain().length, batches()]).toEqual([160, 10]);
+});
+
+test.each([
+  [10_000, 5],
+  [9900, 10],
+])(
+  'while a rollback waits after %i ms of backlog, the next ten keys of two folders take %i transactions',
+  (ms, count) => {
+    const { create, drain } = backlog(ms);
+    create(5, 'logs', 'jobs');
+    drain(true);
+    create(5, 'logs', 'jobs');
+    expect(drain(true)).toHaveLength(count);
+  },
+);
+
 test.each([
   [10_000, 500],
   [60_000, 60],
@@ -68,14 +98,14 @@ test.each([
 
 test('during a backlog a deletion waits for earlier new keys, and a deleted new key needs no transaction', () => {
   const { create, drain, queue } = backlog(10_000);
-  create(3, 'done');
+  create(20, 'done');
   queue.noteDeleted('done/1');
   queue.add('todo/2');
-  expect(drain()).toEqual([['done/0'], ['done/2', 'done/1', 'todo/2']]);
+  const transactions = drain();
+  expect([transactions.length, transactions.at(-1)]).toEqual([19, ['done/19', 'done/1', 'todo/2']]);
 });
 
 test('no key is deleted before the new keys of its batch exist, so Consul never lacks an item that a client has moved', () => {
-  const content = { value: Buffer.from('job'), flags: 0n };
   const writes = [
     { key: 'todo/1', content: null, index: 5 },
     { key: 'done/1', content, index: 0, born: 20 },
