@@ -5,17 +5,23 @@ export interface WantedLock {
   readonly key: string;
   readonly session: string;
   readonly opIndex: number;
+  /** An earlier operation of the transaction releases or deletes something, which may free this lock. */
+  readonly mayBeFreed: boolean;
 }
 
 export function wantedLocks(command: Command): readonly WantedLock[] {
   if (command.kind === 'kv-put') {
     const { key, mode } = command;
-    return mode.kind === 'acquire' ? [{ key, session: mode.session, opIndex: 0 }] : [];
+    return mode.kind === 'acquire' ? [{ key, session: mode.session, opIndex: 0, mayBeFreed: false }] : [];
   }
   if (command.kind !== 'txn') return [];
-  return command.ops.flatMap((op, opIndex) =>
-    op.kind === 'kv' && op.verb === 'lock' ? [{ key: op.key, session: op.session, opIndex }] : [],
-  );
+  let mayBeFreed = false;
+  return command.ops.flatMap((op, opIndex) => {
+    mayBeFreed ||= op.verb === 'unlock' || op.verb.startsWith('delete');
+    return op.kind === 'kv' && op.verb === 'lock'
+      ? [{ key: op.key, session: op.session, opIndex, mayBeFreed }]
+      : [];
+  });
 }
 
 /** What Consul responds to a command if these of its locks are in their lock-delay. Undefined: there are none. */

@@ -64,7 +64,8 @@ export class LocksAfterCutover {
     return getKv(gateway.view, key)?.ix !== session.toLowerCase();
   }
 
-  async check({ key, session }: WantedLock): Promise<LockCheck> {
+  async check(lock: WantedLock): Promise<LockCheck> {
+    const { key } = lock;
     const { gateway, phases, consul } = this.#context;
     const endMs = this.#lastEndMs;
     const [atConsul, isKept] = await Promise.all([
@@ -78,9 +79,7 @@ export class LocksAfterCutover {
       return { kind: 'free' };
     }
     // Whatever is in doubt, a lock that another session holds would not be granted.
-    const holder = getKv(gateway.view, key)?.ix ?? '';
-    const isTaken = holder !== '' && holder !== session.toLowerCase();
-    if (atConsul !== 'delayed' && isTaken && getSession(gateway.view, session)) return { kind: 'held' };
+    if (atConsul !== 'delayed' && (await this.#isHeldByAnother(lock))) return { kind: 'held' };
     const doubt = isSilent
       ? 'Consul does not say whether a lock-delay from before the cutover still runs'
       : 'a client of Consul could still take it too';
@@ -89,6 +88,20 @@ export class LocksAfterCutover {
     if (atConsul === 'delayed') return { kind: 'delayed' };
     const text = `the lock ${JSON.stringify(key)} cannot be granted yet: ${why}. Nothing was written: try again`;
     return { kind: 'unknown', text };
+  }
+
+  /** The key's owner confirms the holder, since this copy may lack a release. */
+  async #isHeldByAnother({ key, session, mayBeFreed }: WantedLock): Promise<boolean> {
+    const { gateway } = this.#context;
+    const holder = getKv(gateway.view, key)?.ix ?? '';
+    if (mayBeFreed || ['', session.toLowerCase()].includes(holder) || !getSession(gateway.view, session))
+      return false;
+    const nothing = { value: new Uint8Array(), flags: 0n, index: 0n };
+    const check = { kind: 'kv', verb: 'check-session', key, session: holder, ...nothing } as const;
+    // A transaction that only reads would be decided from this copy. This write always fails.
+    const write = { ...check, verb: 'unlock', session: noSession } as const;
+    const outcome = await gateway.propose({ kind: 'txn', ops: [check, write] });
+    return outcome.kind === 'txn' && outcome.errors[0]?.opIndex === 1;
   }
 
   /** Undefined: Consul does not tell. */

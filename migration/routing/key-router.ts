@@ -464,7 +464,8 @@ export class KeyRouter {
     const write = async (): Promise<Reply> => {
       await Promise.allSettled(missing.map(async ({ session }) => sessions?.adopt(session)));
       const checks = await Promise.all(inDoubt.map((lock) => this.#afterCutover.check(lock)));
-      const found = (kind: LockCheck['kind']): WantedLock[] => inDoubt.filter((_, i) => checks[i]?.kind === kind);
+      const found = (kind: LockCheck['kind']): WantedLock[] =>
+        inDoubt.filter((_, i) => checks[i]?.kind === kind);
       const refusal = delayRefusal(own.command, found('delayed')) ?? heldRefusal(own.command, found('held'));
       const unknown = checks.find((check) => check.kind === 'unknown');
       if (refusal === undefined && unknown !== undefined) return failure(500, unknown.text);

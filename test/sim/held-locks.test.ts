@@ -456,6 +456,25 @@ test('a rival for a held lock gets `false` before the keeper has the lock, as it
     await scene.pass(2500);
     expect([migration.phaseOf(owner, prefix), lock.isKept()]).toEqual(['cutover', false]);
     expect([await lock.acquire(owner, rival), entryAt(owner, key)?.session]).toEqual(['false', holder]);
+    const handOver = [
+      { KV: { Verb: 'unlock', Key: key, Session: holder } },
+      { KV: { Verb: 'lock', Key: key, Session: rival } },
+    ];
+    expect(await lock.through(owner, 'PUT', '/v1/txn', JSON.stringify(handOver))).toContain('try again');
+  }));
+
+test('a gateway that has missed the release of a lock does not call it taken while Consul is silent', () =>
+  play(async (scene) => {
+    const { fleet, owner, other } = scene;
+    const lock = lockOf(scene);
+    const [holder, rival] = [await lock.session(owner), await lock.session(other)];
+    await lock.acquire(owner, holder);
+    await scene.cutOver();
+    fleet.migration.links.cut(other, 10_000);
+    expect(await lock.acquire(other, rival)).toBe('false');
+    loseEntries(fleet, other, 5000);
+    expect([await lock.release(owner, holder), entryAt(other, key)?.session]).toEqual(['true', holder]);
+    expect(await lock.acquire(other, rival)).toContain('try again');
   }));
 
 test('a lock-delay that runs at Consul goes on after the cutover, also for a deleted key and after a restart', () =>
