@@ -156,7 +156,9 @@ export class UnfinishedWrites {
   #awaitedZone(origin: OriginId, open: Open, scopes: readonly ReadScope[]): string | undefined {
     if (!this.#isAwaited(origin, open)) return undefined;
     const servesLocks =
-      this.#clock.monoMs() - open.openedMs >= lockWaitMsMax && !this.#machine.groups.hasSeat(open.ownerId);
+      scopes.length === 1 &&
+      this.#clock.monoMs() - open.openedMs >= lockWaitMsMax &&
+      !this.#machine.groups.hasSeat(open.ownerId);
     return scopes
       .filter((scope) => this.#overlaps(scope, open.unfinished) && !(servesLocks && this.#mayBeLock(scope)))
       .flatMap((scope) => zonesInScope(this.#machine.replica.zones, scope))

@@ -333,6 +333,20 @@ describe('a single gateway', () => {
     expect(statuses).toEqual([404]);
   });
 
+  test('a transaction that reads two keys never shows half of a write, although a part never arrives', async () => {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    withhold([neighbour], 'routes/old1500');
+    await world.quiet.do(owner, { kind: 'session-destroy', id: session });
+    await world.quiet.pass(6500);
+    const ops = ['old0', 'old1500'].map((name) => ({ KV: { Verb: 'get-or-empty', Key: `routes/${name}` } }));
+    const read = world.httpAt(neighbour)('PUT', '/v1/txn?stale', JSON.stringify(ops));
+    const statuses: number[] = [];
+    void read.then(({ status }) => statuses.push(status));
+    await world.quiet.pass(3000);
+    expect(statuses).not.toContain(200);
+  });
+
   test('a transaction of 128 keys stays one log entry, without a mark', async () => {
     const owner = world.actor(eu);
     const { replica } = owner.process.machine;
