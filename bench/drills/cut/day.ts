@@ -199,7 +199,7 @@ export class Day {
   }
 
   /** New machines, with nothing but Grapevine's package. */
-  async #addGateways(region: Region): Promise<readonly Machine[]> {
+  async #addGateways(region: keyof Form['gateways']): Promise<readonly Machine[]> {
     const added: Machine[] = [];
     for (let n = 1; n <= this.form.gateways[region]; n++)
       added.push(await this.site.add(`${region}-${n}`, 'gateway', region));
