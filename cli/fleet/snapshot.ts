@@ -21,14 +21,14 @@ export function registerSnapshot(program: Command): void {
   const snapshot = addGroup(
     program,
     'snapshot',
-    'Save, inspect and restore archives of the state',
-    'An archive is a consistent copy of a gateway: keys, catalog, sessions. It is made and restored while the ' +
+    'Save, inspect and restore snapshots of the state',
+    'A snapshot is a consistent copy of a gateway: keys, catalog, sessions. It is made and restored while the ' +
       'gateway runs. Restoring replaces the state of the datacenter; zones, the own node and its agent stay.',
   );
   addConsulCommand<{ readonly appendFilename?: string }>(snapshot, 'save', {
-    summary: 'Save an archive to a file',
+    summary: 'Save a snapshot to a file',
     description:
-      "Saves an archive, checks it, and only then puts it at FILE. Without -stale it fails unless the owners in the gateway's " +
+      "Saves a snapshot, checks it, and only then puts it at FILE. Without -stale it fails unless the owners in the gateway's " +
       'region confirm that it is up to date.',
     operands: 'FILE',
     asks: 'datacenter',
@@ -53,10 +53,10 @@ export function registerSnapshot(program: Command): void {
     },
   });
   addConsulCommand<InspectFlags>(snapshot, 'inspect', {
-    summary: 'Check an archive and say what it is',
+    summary: 'Check a snapshot and say what it is',
     description:
-      'Checks the sums of an archive of a gateway or of Consul, and prints what it says of itself and what takes the space in ' +
-      'it. Asks no gateway. The archive is unpacked into $TMPDIR.',
+      'Checks the sums of a snapshot of a gateway or of Consul, and prints what it says of itself and what takes the space in ' +
+      'it. Asks no gateway. The snapshot is unpacked into $TMPDIR.',
     operands: 'FILE',
     asks: 'nobody',
     flagsAnywhere: true,
@@ -79,13 +79,13 @@ export function registerSnapshot(program: Command): void {
   addRefused(
     snapshot,
     'decode',
-    "it prints Consul's internal records, which an archive of Grapevine does not hold: use `snapshot inspect -kvdetails` " +
+    "it prints Consul's internal records, which a snapshot of Grapevine does not hold: use `snapshot inspect -kvdetails` " +
       'or `kv export`',
   );
   addConsulCommand<object>(snapshot, 'restore', {
-    summary: 'Replace the state of the datacenter with an archive',
+    summary: 'Replace the state of the datacenter with a snapshot',
     description:
-      'Verifies the archive, and replaces the state with it. What the archive does not contain is deleted. Indexes ' +
+      'Verifies the snapshot, and replaces the state with it. What the snapshot does not contain is deleted. Indexes ' +
       'keep rising, so that watchers see every change.',
     operands: 'FILE',
     asks: 'datacenter',

@@ -5,17 +5,17 @@ import type { UndoFlags } from './undo.ts';
 
 export function addKvUndo(kv: Command): void {
   addConsulCommand<UndoFlags>(kv, 'undo', {
-    summary: 'Put the keys below a prefix back as an archive has them',
+    summary: 'Put the keys below a prefix back as a snapshot has them',
     description:
-      'Compares the keys below PREFIX with an archive of Grapevine or a snapshot of Consul, shows the difference, asks, and ' +
+      'Compares the keys below PREFIX with a snapshot of Grapevine or of Consul, shows the difference, asks, and ' +
       'writes it by compare-and-set. Locks, and keys that are written meanwhile, are left alone and named. It is not ' +
       'atomic: a second run continues the work.',
     operands: 'PREFIX',
     asks: 'datacenter',
     flagsAnywhere: true,
     flags: [
-      textFlag('from', 'file', 'The archive. It is unpacked into $TMPDIR.'),
-      boolFlag('delete', 'Also delete the keys that the archive lacks.'),
+      textFlag('from', 'file', 'The snapshot. It is unpacked into $TMPDIR.'),
+      boolFlag('delete', 'Also delete the keys that the snapshot lacks.'),
       boolFlag('diff', 'Also show the values.'),
       boolFlag('dry-run', 'Only show what would change.'),
       boolFlag('yes', 'Do not ask.'),

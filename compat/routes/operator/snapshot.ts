@@ -65,12 +65,12 @@ export const snapshotRoutes: readonly Route[] = [
   {
     path: '/v1/snapshot',
     ...archives,
-    note: "Consul's archives cannot be restored. It reaches Consul if that owns everything, as does a save at a swapped server. Otherwise it is refused while Consul owns a part. A restore may return `Notes`.",
+    note: "Consul's snapshots cannot be restored. Requests reach Consul while it owns everything, as does a save at a swapped server. Otherwise they are refused while Consul owns a part. A restore may return `Notes`.",
   },
   {
     path: '/v1/grapevine/snapshot',
     family: 'own',
     ...archives,
-    note: "Grapevine's own, not Consul's: always the archive of what the gateways hold, also during a migration.",
+    note: "Grapevine's own, not Consul's: always a snapshot of what the gateways hold, also during a migration.",
   },
 ];
