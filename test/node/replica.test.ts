@@ -182,9 +182,10 @@ describe('the log', () => {
     expect(machine.replica.headSeq).toBe(head + 2);
     const deleted = machine.step({ kind: 'kv-delete-tree', prefix: 'k/' });
     expect(machine.replica.headSeq).toBe(head + 4);
+    // The first entry also has the register that marks the write as unfinished.
     expect([...perSeq(machine)]).toEqual([
-      [head + 3, 128],
-      [head + 4, 1],
+      [head + 3, 127],
+      [head + 4, 2],
     ]);
     expect(new Set(rowsOf(machine).map((row) => row.modifyIndex))).toEqual(new Set([deleted.index]));
     machine.step(put('next', '1'));

@@ -65,7 +65,7 @@ export const snapshotRoutes: readonly Route[] = [
   {
     path: '/v1/snapshot',
     ...archives,
-    note: "Consul's snapshots cannot be restored. Requests reach Consul while it owns everything, as does a save at a swapped server. Otherwise they are refused while Consul owns a part. A restore may return `Notes`.",
+    note: "Consul's snapshots cannot be restored. It reaches Consul if that owns everything, as does a save at a swapped server. Otherwise it is refused while Consul owns a part. A restore may return `Notes`.",
   },
   {
     path: '/v1/grapevine/snapshot',
