@@ -19,6 +19,7 @@ import type { LogPosition } from '../../src/node/requests/rpc-messages.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { isLive } from '../fleet/member-status.ts';
+import { rootLeaderId } from '../fleet/root-zone.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import { otherMembers } from './servers.ts';
 
@@ -159,7 +160,14 @@ export class Revocations {
   #askRegion(neighbours: readonly MemberView[], onEnough: () => void): void {
     const fleet = this.#fleet;
     const replied = [fleet.self('lan')];
-    let hasWaited = false;
+    let [hasWaited, hasRootLog] = [false, false];
+    // The root zone's log lacks logouts. An owner in this region was told of them, and names them in its reply.
+    const isEnough = (): boolean => {
+      if (this.#isQuorum(replied)) return true;
+      const ownerId = hasRootLog ? rootLeaderId(fleet) : undefined;
+      const isOwner = ({ facts }: MemberView): boolean => facts.id === ownerId;
+      return hasRootLog && (!neighbours.some(isOwner) || replied.some(isOwner));
+    };
     const asked = neighbours.filter(isLive).map(async (member) => {
       // A gateway of the last release cannot reply. It counts, or an upgrade would leave a group without a quorum.
       if (hearsRevocations(member.facts)) {
@@ -167,12 +175,12 @@ export class Revocations {
         if (told === undefined || !(await this.#fetch(told, member.facts.id).catch(() => false))) return;
       }
       replied.push(member);
-      if (hasWaited && this.#isQuorum(replied)) onEnough();
+      if (hasWaited && isEnough()) onEnough();
     });
     void inTime(fleet.clock, stragglerMs, Promise.all(asked)).then(async () => {
       hasWaited = true;
-      if (this.#isQuorum(replied) || (await fleet.confirm({ kind: 'key', key: '' })).kind === 'confirmed')
-        onEnough();
+      if (!isEnough()) hasRootLog = (await fleet.confirm({ kind: 'key', key: '' })).kind === 'confirmed';
+      if (isEnough()) onEnough();
     });
   }
 

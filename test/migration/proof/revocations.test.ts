@@ -186,8 +186,19 @@ describe('a revocation in a group that has never migrated', () => {
     const leader = await fleet.leader();
     const { name, agent } = must(fleet.gateways.find((each) => each !== leader));
     expect(await send(agent.url, 'PUT', 'kv/app/written', {}, secret)).toEqual([200, 'true']);
+    const [, text] = await send(agent.url, 'GET', 'kv/app/written');
+    const [entry] = JSON.parse(text) as { ModifyIndex: number }[];
+    const watch = send(
+      agent.url,
+      'GET',
+      `kv/app/written?index=${must(entry).ModifyIndex}`,
+      undefined,
+      secret,
+    );
+    await send(agent.url, 'GET', 'kv/app/written');
     fleet.links?.cutOff([name]);
     expect(await send(leader.agent.url, 'DELETE', `acl/token/${accessor}`)).toEqual([200, 'true']);
+    expect(await send(leader.agent.url, 'PUT', 'kv/app/written', { accessor })).toEqual([200, 'true']);
 
     const write = send(agent.url, 'PUT', 'kv/app/late', {}, secret);
     const reads = ['kv/app/secret', 'kv/app/secret?index=1'].map((path) =>
@@ -196,7 +207,10 @@ describe('a revocation in a group that has never migrated', () => {
     // As at a server of Consul without a leader. The response also shows that the other requests have been waiting.
     expect((await send(agent.url, 'GET', 'kv/app/secret?stale', undefined, secret))[0]).toBe(200);
     fleet.links?.healAll();
-    for (const [status] of await Promise.all([write, ...reads])) expect([403, 500]).toContain(status);
+    const responses = await Promise.all([write, ...reads, watch]);
+    expect(responses.map((each) => each.join(' '))).toEqual(
+      responses.map(() => expect.stringMatching(/^(403|500) /)),
+    );
     expect((await send(leader.agent.url, 'GET', 'kv/app/late'))[0]).toBe(404);
   });
 });
