@@ -84,7 +84,9 @@ export class CreationOrder {
     this.#findFloods(waiting);
     const commandsByFolder = new Map<string, number[]>();
     return {
-      rankOf: (key, born) => 1 + Math.max(0, commandsByFolder.get(folderOf(key))?.indexOf(born) ?? 0),
+      // A key that `choose` has not seen, since it was queued as changed, goes after the older keys of its folder too.
+      rankOf: (key, born) =>
+        1 + (commandsByFolder.get(folderOf(key)) ?? []).filter((each) => each < born).length,
       choose: (key, born) => {
         const folder = folderOf(key);
         const commands = commandsByFolder.get(folder) ?? [];

@@ -105,6 +105,14 @@ test('during a backlog a deletion waits for earlier new keys, and a deleted new 
   expect([transactions.length, transactions.at(-1)]).toEqual([19, ['done/19', 'done/1', 'todo/2']]);
 });
 
+test('during a backlog a new key that was queued as changed does not overtake older keys of its folder', () => {
+  const order = new CreationOrder(new LiveGateway().view, 100, () => {});
+  order.noteBatch(10_000, true);
+  const { choose, rankOf } = order.nextBatch([]);
+  expect([choose('jobs/a', 10), choose('jobs/b', 20)]).toEqual(['take', 'take']);
+  expect([rankOf('jobs/a', 10), rankOf('jobs/b', 20), rankOf('jobs/c', 30)]).toEqual([1, 2, 3]);
+});
+
 test('no key is deleted before the new keys of its batch exist, so Consul never lacks an item that a client has moved', () => {
   const writes = [
     { key: 'todo/1', content: null, index: 5 },
