@@ -217,7 +217,7 @@ export function openAcl(parts: AclParts): Acl {
     get isCurrent() {
       return !isOn || revocations.isCurrent;
     },
-    untilCurrent: () => revocations.untilCurrent(),
+    untilCurrent: (waitMs) => revocations.untilCurrent(waitMs),
     acknowledged: async (request, reply) => {
       // A logout is in the log of the server that took it.
       const writers = port.needsServer ? otherServers(fleet) : [fleet.self('lan')];

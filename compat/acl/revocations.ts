@@ -112,8 +112,8 @@ export class Revocations {
   }
 
   /** Rule 3. Resolves to whether this replica has all that its region had acknowledged before the call. */
-  untilCurrent(): Promise<boolean> {
-    return this.#until(this.#fleet.ownerWaitMs);
+  untilCurrent(waitMs = this.#fleet.ownerWaitMs): Promise<boolean> {
+    return this.#until(waitMs);
   }
 
   /** Rule 2, before a token is resolved. Undefined: the copy may be used now. */

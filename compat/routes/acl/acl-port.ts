@@ -22,7 +22,7 @@ export interface AclPort {
   /** This gateway is sure to have every change that a gateway of its region has acknowledged. */
   readonly isCurrent: boolean;
   /** Resolves to whether it could make sure of that. */
-  untilCurrent(): Promise<boolean>;
+  untilCurrent(waitMs?: number): Promise<boolean>;
   /** Resolves to the reply of a write once the change is in force in the whole region, or else to an error. */
   acknowledged(request: ApiRequest, reply: Reply): Promise<Reply>;
   /** Why nothing may be written now, for the operator: a secret would reach somebody who must not have it. */
