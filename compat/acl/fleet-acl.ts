@@ -234,7 +234,7 @@ export function openAcl(parts: AclParts): Acl {
     await untilComplete(fleet, store, catchUpHere, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     // What this gateway was told before its restart is among what it has.
-    revocations.note([]);
+    revocations.note(fleet.members('lan').map(({ facts }) => facts.id));
     own.becameComplete();
     complete?.();
     // As in Consul, only servers take this setting.

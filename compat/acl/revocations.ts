@@ -1,7 +1,8 @@
 // Makes a change of the fleet's own ACLs take effect in a whole region before it is acknowledged.
 //
 // 1. A gateway that has made a change tells the others of its region how far they must have the logs. They reply when they do. If
-//    one does not reply, the gateway waits for a second. While those that are silent are a quorum, nothing is acknowledged.
+//    one does not reply, the gateway waits for a second. Nothing is acknowledged while the silent one could renew its trust
+//    without learning of the change: while the silent ones are a quorum, or the owner of the root zone has not been told.
 // 2. A gateway trusts its copy only for a second after it began to ask its region what they were told, and has fetched that. A
 //    quorum must reply, or else the owner of the root zone. It asks only while requests come.
 // 3. Without those replies it is like a server of Consul without a leader. Its copy still counts for stale reads, DNS and the
@@ -9,7 +10,8 @@
 //
 // A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
-// Other regions are not told, and get the change with the log.
+// The owner of the root zone is told and asked in any region, because its own log lacks logouts. Other gateways of other regions get
+// the change with the log.
 
 import * as z from 'zod/mini';
 import { inTime } from '../../src/kernel/clock.ts';
@@ -77,19 +79,24 @@ export class Revocations {
     const dueMs = clock.monoMs() + ownerWaitMs;
     this.note(writerIds);
     const told = this.#packed();
-    const silent = new Set(this.#neighbours().filter(({ facts }) => hearsRevocations(facts)));
+    const toldIds = new Set([this.#fleet.self('lan').facts.id]);
+    const isSilent = ({ facts }: MemberView): boolean => hearsRevocations(facts) && !toldIds.has(facts.id);
+    const neighbours = this.#neighbours();
+    let lastReplyMs: number;
+    const send = async (member: MemberView): Promise<void> => {
+      if (!isSilent(member) || (await this.#call(member, told, aclsTrustedMs)) === undefined) return;
+      toldIds.add(member.facts.id);
+      lastReplyMs = clock.monoMs();
+    };
     do {
-      let lastReplyMs = clock.monoMs();
-      const calls = [...silent].map(async (member) => {
-        if ((await this.#call(member, told, aclsTrustedMs)) === undefined) return;
-        silent.delete(member);
-        lastReplyMs = clock.monoMs();
-      });
-      await Promise.all(calls);
-      if (silent.size === 0) return true;
-      // Until its reply, a neighbour may have renewed the trust of the gateway that is silent.
+      lastReplyMs = clock.monoMs();
+      await Promise.all(neighbours.map(send));
+      if (!neighbours.some(isSilent)) return true;
+      const root = this.#rootLeader();
+      if (root !== undefined) await send(root);
+      // Until its reply, a gateway may have renewed the trust of one that is silent.
       await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
-      if (!this.#isQuorum([...silent])) return true;
+      if (root !== undefined && !isSilent(root) && !this.#isQuorum(neighbours.filter(isSilent))) return true;
     } while (clock.monoMs() < dueMs);
     return false;
   }
@@ -160,28 +167,41 @@ export class Revocations {
   #askRegion(neighbours: readonly MemberView[], onEnough: () => void): void {
     const fleet = this.#fleet;
     const replied = [fleet.self('lan')];
-    let [hasWaited, hasRootLog] = [false, false];
-    // The root zone's log lacks logouts. An owner in this region was told of them, and names them in its reply.
-    const isEnough = (): boolean => {
-      if (this.#isQuorum(replied)) return true;
-      const ownerId = hasRootLog ? rootLeaderId(fleet) : undefined;
-      const isOwner = ({ facts }: MemberView): boolean => facts.id === ownerId;
-      return hasRootLog && (!neighbours.some(isOwner) || replied.some(isOwner));
-    };
+    let hasWaited = false;
     const asked = neighbours.filter(isLive).map(async (member) => {
-      // A gateway of the last release cannot reply. It counts, or an upgrade would leave a group without a quorum.
-      if (hearsRevocations(member.facts)) {
-        const told = await this.#call(member, encode([]), fleet.ownerWaitMs);
-        if (told === undefined || !(await this.#fetch(told, member.facts.id).catch(() => false))) return;
-      }
+      if (!(await this.#learnFrom(member))) return;
       replied.push(member);
-      if (hasWaited && isEnough()) onEnough();
+      if (hasWaited && this.#isQuorum(replied)) onEnough();
     });
     void inTime(fleet.clock, stragglerMs, Promise.all(asked)).then(async () => {
       hasWaited = true;
-      if (!isEnough()) hasRootLog = (await fleet.confirm({ kind: 'key', key: '' })).kind === 'confirmed';
-      if (isEnough()) onEnough();
+      if (this.#isQuorum(replied) || (await this.#learnFromRoot())) onEnough();
     });
+  }
+
+  /** Resolves to whether this replica has the log of the root zone, and what its owner was told. */
+  async #learnFromRoot(): Promise<boolean> {
+    const fleet = this.#fleet;
+    const root = this.#rootLeader();
+    if (root === undefined) return false;
+    const [{ kind }, hasLearnt] = await Promise.all([
+      fleet.confirm({ kind: 'key', key: '' }),
+      root.facts.id === fleet.self('lan').facts.id || this.#learnFrom(root),
+    ]);
+    return kind === 'confirmed' && hasLearnt;
+  }
+
+  /** Resolves to whether this replica has what that gateway was told. */
+  async #learnFrom(member: MemberView): Promise<boolean> {
+    // A gateway of the last release cannot reply. It counts, or an upgrade would leave a group without a quorum.
+    if (!hearsRevocations(member.facts)) return true;
+    const told = await this.#call(member, encode([]), this.#fleet.ownerWaitMs);
+    return told !== undefined && this.#fetch(told, member.facts.id).catch(() => false);
+  }
+
+  #rootLeader(): MemberView | undefined {
+    const id = rootLeaderId(this.#fleet);
+    return this.#fleet.members('lan').find(({ facts }) => facts.id === id);
   }
 
   /** Servers that have left do not count, so `force-leave` helps also where a group has lost its majority. */

@@ -278,6 +278,44 @@ test('a revocation is not acknowledged while most of the region, which trusts ea
   }
 });
 
+// The first gateway owns the root zone. The token logs in and out at g2, and is tried at the last gateway of `others`.
+test.each([
+  ['is not acknowledged while the owner of the root zone, in its region, lacks it', 'eu', ['g1'], false],
+  ['is not acknowledged while a neighbour lacks it, who may trust another region', 'us', ['g1', 'g4'], false],
+  ['reaches a neighbour that is cut off through the owner of the root zone', 'us', ['g4'], true],
+])('a logout %s', async (_, rootRegion, others, isAcknowledged) => {
+  fleet = await FleetProcess.start({
+    detectsFailures: true,
+    regions: [rootRegion, 'eu', 'eu', 'eu'],
+    links: { delayMs: () => 0 },
+    config: {
+      acl: { ...acl, tokens: { ...tokens, initial_management: management } },
+      performance: { rpc_hold_timeout: '2s' },
+    },
+  });
+  try {
+    const [url, there] = [fleet.gateway('g2').agent.url, fleet.gateway(must(others.at(-1))).agent.url];
+    await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/app/secret', {}))[0] === 200);
+    const { name } = await granted();
+    const login: Request = ['POST', 'acl/login', { AuthMethod: name, BearerToken: jwt() }];
+    await fleet.until('the method arrives', async () => (await send(url, ...login))[0] === 200);
+    const { SecretID } = JSON.parse((await send(url, ...login))[1]) as { SecretID: string };
+    const read = async (at: string): Promise<number> =>
+      (await send(at, 'GET', 'kv/app/secret', undefined, SecretID))[0];
+    expect(await read(there)).toBe(200);
+    for (const one of rootRegion === 'eu' ? ['g2', 'g3', 'g4'] : ['g2', 'g3'])
+      for (const other of others) fleet.links?.cut(one, other);
+    expect(await send(url, 'POST', 'acl/logout', undefined, SecretID)).toEqual(
+      isAcknowledged ? [200, 'true'] : [500, expect.stringContaining('is made, but may not be in force')],
+    );
+    expect([await read(url), await read(there)]).toEqual([403, isAcknowledged ? 403 : 200]);
+    fleet.links?.healAll();
+    await fleet.until('the logout arrives', async () => (await read(there)) === 403);
+  } finally {
+    await fleet.close();
+  }
+});
+
 test('a group that is cut off keeps its locks without its spare and a server, during an upgrade and after it', async () => {
   fleet = await FleetProcess.start({
     detectsFailures: true,
