@@ -46,7 +46,7 @@ const rateLimitBackoff = { firstMs: 200, ceilingMs: 2000 };
 const gatewayPollMs = 100;
 /** After this time a `?cached` read gets the last response. */
 const cachedMs = 1000;
-/** A gateway that the agent has left gets this long to show that its writes are worth waiting for. */
+/** A gateway that the agent has left gets this long to show that its responses are worth waiting for. */
 const graceMs = 1000;
 /** How long a write that is under way waits while no gateway responds. */
 const outageMs = 30_000;
@@ -100,7 +100,14 @@ export class GatewayProxy {
   /** To be called when the link has changed its gateway. Reads and renewals start again. Writes end where they are, if they can. */
   moved({ from, to, fault }: Move): void {
     const left = [...this.#waiting.short, ...this.#waiting.blocking].filter(({ gateway }) => gateway !== to);
-    for (const journey of left) if (journey.isIdempotent) journey.call?.cancel();
+    for (const journey of left.filter(({ isIdempotent }) => isIdempotent)) {
+      const { call } = journey;
+      const restart = (): void => void (this.#waiting.short.has(journey) && call?.cancel());
+      // A sound gateway responds sooner than the agent attaches to the next one.
+      if (to !== undefined && fault === undefined && this.#waiting.short.has(journey))
+        setTimeout(restart, graceMs).unref();
+      else call?.cancel();
+    }
     if (from !== undefined)
       this.#options.client.leaveConnections(from, to === undefined ? outageMs : connectionSilenceMsMax);
     if (to === undefined || fault === undefined) return;

@@ -24,7 +24,7 @@ const penaltyMs = 500;
 const soundMsMax = 1000;
 /** Gateways of other regions are asked this much later. It is longer than `soundMsMax`, so an election at home drives no host away. */
 const otherRegionMs = 1500;
-/** Before a host changes its home, it measures both regions this many times more. */
+/** Before a host moves to a nearer region or gateway, it measures this many times more. */
 const confirmations = 4;
 /** Within its region, an agent moves to a gateway that is this much nearer. For less load it accepts half of that in the other direction. */
 const nearerMs = 50;
@@ -123,7 +123,12 @@ export class GatewayChoice {
     const all = sound.filter(({ url }) => !list.isInOtherRegion(url));
     const own = all.find(({ url }) => url === present);
     if (own === undefined) return { gateway: undefined, isComplete: false };
-    const nearer = all.filter(({ ms }) => ms < own.ms - nearerMs).toSorted((a, b) => a.ms - b.ms);
+    let nearer = all.filter(({ ms }) => ms < own.ms - nearerMs).toSorted((a, b) => a.ms - b.ms);
+    // The present gateway may only have been busy for a moment.
+    for (let round = 0; round < confirmations && nearer.length > 0; round++) {
+      const again = (await this.#ask(present)) ?? own;
+      nearer = nearer.filter(({ ms }) => ms < again.ms - nearerMs);
+    }
     const emptier = all
       .filter(
         ({ ms, hosts }) =>

@@ -45,3 +45,21 @@ test('a gateway with a slow disk is a refuge from one that cannot write, but not
   await jest.advanceTimersByTimeAsync(6000);
   expect(await found).toEqual([sound, undefined, { gateway: sound }]);
 });
+
+test.each([
+  ['stays at a gateway that was busy for a moment', [400, 300, 1], undefined],
+  ['moves from a gateway that is farther in every measurement', [], sound],
+])('an agent %s', async (_, firstMs, gateway) => {
+  const choice = new GatewayChoice(
+    new GatewayList({ seeds: () => [hindered, sound] }),
+    async (asked) => {
+      const ms = asked === sound ? 1 : (firstMs.shift() ?? 100);
+      await new Promise((resolve) => setTimeout(resolve, ms));
+      return { kind: 'ready', isSound: true, hosts: 1 };
+    },
+    systemPorts,
+  );
+  const better = choice.better(hindered);
+  await jest.advanceTimersByTimeAsync(6000);
+  expect(await better).toMatchObject({ gateway });
+});

@@ -99,6 +99,22 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
     },
   );
 
+  test('a move to a better gateway restarts a watch, and only those reads that the old one does not end', async () => {
+    const [from, to] = [await gatewayWith({}), await gatewayWith({})];
+    const link = { isAttached: true, gateway: from.url, beat: () => undefined };
+    const proxy = newProxy(link);
+    const paths = ['/v1/kv/quick', '/v1/kv/watched?index=7', '/v1/kv/stuck'] as const;
+    const replies = paths.map((path) => proxy.pass(apiRequest('GET', path)).reply);
+    await until(() => from.held.size === 3);
+    link.gateway = to.url;
+    proxy.moved({ from: from.url, to: to.url, fault: undefined });
+    from.held.get(paths[0])?.end();
+    await until(() => to.held.has(paths[2]));
+    expect([...to.held.keys()]).toEqual([expect.stringContaining('watched'), paths[2]]);
+    for (const res of to.held.values()) res.end();
+    expect(await Promise.all(replies)).toMatchObject(paths.map(() => ({ status: 200 })));
+  });
+
   /** Waits for the gateway's next request, and responds to it. */
   async function respond(held: Map<string, ServerResponse>, status: number, body: string): Promise<void> {
     await until(() => held.size > 0);
