@@ -26,7 +26,7 @@ const parts: Readonly<Record<string, readonly string[]>> = {
   holds: ['bench/holds.ts', '100000'],
   crowds: ['bench/crowds.ts'],
   writes: ['bench/migration/run.ts', '--variant=plain', '--phase=shadow,local-reads'],
-  rights: ['bench/rights.ts'],
+  permissions: ['bench/permissions.ts'],
   start: ['bench/start.ts'],
   idle: ['bench/idle.ts'],
 };

@@ -15,7 +15,7 @@ import type { AccessControl } from '../compat/acl/access-control.ts';
 import type { CopyOfConsul } from '../compat/wire/freshness.ts';
 import type { Interceptor } from '../compat/http/interceptor.ts';
 import type { MigrationPort } from '../compat/routes/grapevine/migration-port.ts';
-import { callerOf } from '../compat/acl/rights.ts';
+import { callerOf } from '../compat/acl/permissions.ts';
 import type { Reply } from '../compat/wire/http.ts';
 import { Kind } from '../src/state/kinds.ts';
 import { topic } from '../src/state/topics.ts';
@@ -202,7 +202,7 @@ export function openMigrator(
   const exported =
     writing &&
     openCatalogReverseReplication(writing, {
-      isDecidedHere: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
+      isOwnedByGateways: (row) => row.term > 0 && sourceIndexOf(zones(), row) === undefined,
     });
   serve(gateway, calls.exportNow, async ({ head, waitMs }) => {
     await gateway.untilSeen(head.origin, head.seq, waitMs);

@@ -100,7 +100,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
     ...readLines(body),
     `Rehearsed: ${rehearsed(body.rehearsal, nowMs)}`,
     ...hostLines(body.hosts),
-    ...rightsLines(body),
+    ...permissionsLines(body),
     // The lines above, the line of a rule and the table of gateways show these kinds.
     ...migrationProblems(body)
       .filter(({ kind }) => !['copier-changes', 'deletes', 'gateway'].includes(kind))
@@ -136,7 +136,7 @@ export function renderStatus(body: StatusBody, nowMs: number): string {
 }
 
 /** Whose ACLs are enforced. */
-function rightsLines({ source, ownAcls }: StatusBody): readonly string[] {
+function permissionsLines({ source, ownAcls }: StatusBody): readonly string[] {
   if (ownAcls === true) return ["Access control: the fleet's own ACLs"];
   if (source?.acl === undefined || source.acl === 'off') return [];
   return [

@@ -3,7 +3,7 @@ import type { PolicyWarning } from './rules.ts';
 
 /** The identity and permissions of the sender of a request. */
 export interface Caller {
-  readonly rights: Authorizer;
+  readonly permissions: Authorizer;
   /** The token's public id, which is safe to show in messages. It is '' for the anonymous token. */
   readonly accessorId: string;
   /** The token's description, for the history of keys. Only callers with `acl:read` may see it. */
@@ -50,14 +50,14 @@ export interface AccessControl {
 }
 
 export function callerWith(
-  rights: Authorizer,
+  permissions: Authorizer,
   accessorId: string,
   expiresMs?: number,
   description?: string,
 ): Caller {
-  const shares = `${accessorId === '' ? 'anonymous' : 'token'} ${rights.fingerprint}`;
+  const shares = `${accessorId === '' ? 'anonymous' : 'token'} ${permissions.fingerprint}`;
   return {
-    rights,
+    permissions,
     accessorId,
     shares,
     ...(expiresMs !== undefined && { expiresMs }),
@@ -66,7 +66,7 @@ export function callerWith(
 }
 
 /** The caller of every request where ACLs are off. */
-export const unrestricted: Caller = { rights: allowsAll, accessorId: '', shares: '' };
+export const unrestricted: Caller = { permissions: allowsAll, accessorId: '', shares: '' };
 
 /** Whether ACLs are not enforced for this caller. False for every resolved token, even a management token. */
 export function isUnrestricted(caller: Caller): boolean {

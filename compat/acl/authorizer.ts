@@ -72,7 +72,7 @@ export function authorizerOf(
 }
 
 /** An authorizer as JSON. */
-export interface RightsDescription {
+export interface PermissionsDescription {
   readonly named: readonly (readonly [NamedResource | 'intentions', ReturnType<RuleTree['listed']>])[];
   readonly plain: readonly (readonly [PlainResource, Level])[];
   readonly defaultPolicy: DefaultPolicy;
@@ -80,10 +80,10 @@ export interface RightsDescription {
 }
 
 /** Serializes an authorizer. Returns null for `allowsAll`. */
-export function describeRights(rights: Authorizer): RightsDescription | null {
-  if (rights === allowsAll) return null;
-  assert(rights instanceof PolicyAuthorizer, 'all other permissions come from policies');
-  return rights.describe();
+export function describePermissions(permissions: Authorizer): PermissionsDescription | null {
+  if (permissions === allowsAll) return null;
+  assert(permissions instanceof PolicyAuthorizer, 'all other permissions come from policies');
+  return permissions.describe();
 }
 
 export function describedAuthorizer({
@@ -91,7 +91,7 @@ export function describedAuthorizer({
   plain,
   defaultPolicy,
   keyListPolicy,
-}: RightsDescription): Authorizer {
+}: PermissionsDescription): Authorizer {
   const trees = named.map(([resource, [exact, prefixes]]) => {
     const tree = new RuleTree();
     for (const [name, level] of exact) tree.add(name, false, level);
@@ -102,11 +102,11 @@ export function describedAuthorizer({
 }
 
 /** What the rules allow by themselves, without the default policy. */
-export function explicitRights(rights: Authorizer): Authorizer {
-  const described = describeRights(rights);
+export function explicitPermissions(permissions: Authorizer): Authorizer {
+  const described = describePermissions(permissions);
   return described?.defaultPolicy === 'allow'
     ? describedAuthorizer({ ...described, defaultPolicy: 'deny' })
-    : rights;
+    : permissions;
 }
 
 /** Merges the rules that have the same resource and the same name or prefix. */
@@ -150,7 +150,7 @@ class PolicyAuthorizer implements Authorizer {
     this.fingerprint = createHash('sha256').update(text).digest('base64url');
   }
 
-  describe(): RightsDescription {
+  describe(): PermissionsDescription {
     return {
       named: sorted([...this.#rules].map(([resource, tree]) => [resource, tree.listed()] as const)),
       plain: sorted([...this.#plain]),

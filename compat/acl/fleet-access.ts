@@ -16,7 +16,7 @@ import type { CatchUp } from './catch-up.ts';
 import { recoveryRules } from './identities.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
 import type { StaleLimit } from './stale-limit.ts';
-import { globalManagementId, rightsOf, type PolicyRecord, type Scene } from './token-record.ts';
+import { globalManagementId, permissionsOf, type PolicyRecord, type Scene } from './token-record.ts';
 
 export interface FleetAccessOptions extends Scene {
   readonly view: ReadView;
@@ -116,10 +116,10 @@ export class FleetAccess implements AccessControl {
     const secret = given === '' ? anonymousSecret : given;
     const existing = this.#resolved.get(secret);
     if (existing === undefined && secret === tokens.get('agent_recovery')) {
-      const rights = authorizerOf([recoveryRules(nodeName)], 'deny');
+      const permissions = authorizerOf([recoveryRules(nodeName)], 'deny');
       return {
         kind: 'caller',
-        caller: { ...callerWith(rights, `agent-recovery:${nodeName}`), mayRecover: true },
+        caller: { ...callerWith(permissions, `agent-recovery:${nodeName}`), mayRecover: true },
       };
     }
     if (!this.#isComplete) {
@@ -178,12 +178,12 @@ export class FleetAccess implements AccessControl {
       expiresMs: token.expiresMs === 0 ? undefined : token.expiresMs,
       legacyRules: token.legacyType === 'client' ? token.legacyRules : undefined,
     };
-    const rights = rightsOf(record, found, policies, this.#options);
-    if (!rights.ok) return { kind: 'unavailable', message: rights.error };
+    const permissions = permissionsOf(record, found, policies, this.#options);
+    if (!permissions.ok) return { kind: 'unavailable', message: permissions.error };
     const accessorId = secret === anonymousSecret ? '' : token.accessorId;
     const resolution: Resolution = {
       kind: 'caller',
-      caller: callerWith(rights.value, accessorId, record.expiresMs, token.description),
+      caller: callerWith(permissions.value, accessorId, record.expiresMs, token.description),
     };
     const key = flat(secret);
     this.#resolved.set(key, { resolution, expiresMs: token.expiresMs });

@@ -26,7 +26,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { migrationSource, phaseRules } from '../../src/state/migration/rules.ts';
 import type { Store } from '../../src/state/store.ts';
 import { topic } from '../../src/state/topics.ts';
-import { handOn } from '../fleet/other-datacenter.ts';
+import { forwardToNearest } from '../fleet/other-datacenter.ts';
 import { rootLeaderId } from '../fleet/root-zone.ts';
 import { followOfAcls, type StoredFollow } from '../../src/state/sharing/settings.ts';
 import type { ApiRequest, Reply } from '../wire/http.ts';
@@ -100,7 +100,7 @@ export function openAcl(parts: AclParts): Acl {
   let defaultPolicy = defaultPolicyOf(parts);
   /** Beside a Consul without ACLs anybody could otherwise bring ACLs in, and lock all others out. */
   const isEnabled = (): boolean => enabled || (followsSource && (isOn || sourcePolicy(store) !== undefined));
-  let isOn = countsHere(parts);
+  let isOn = usesOwnAcls(parts);
   if (isOn && !isEnabled()) {
     throw new StartupError(
       'acl.enabled: this fleet has access control lists, and without them this gateway would open what they protect. ' +
@@ -113,7 +113,7 @@ export function openAcl(parts: AclParts): Acl {
     throw new StartupError(plaintextProblem);
   }
   const confirmRoot = (): ReturnType<FleetPort['confirm']> => fleet.confirm({ kind: 'key', key: '' });
-  const catchUpHere = new CatchUp({
+  const ownCatchUp = new CatchUp({
     // Any gateway may have made a token at a login. The owner of the root zone made all others, and may be away.
     confirm: async () => {
       const answers = await Promise.all([fleet.confirm({ kind: 'sessions' }), confirmRoot()]);
@@ -126,7 +126,7 @@ export function openAcl(parts: AclParts): Acl {
     monoMs: fleet.clock.monoMs,
     sleep: fleet.clock.sleep,
   });
-  const catchUp = catchUpWithHome(parts, catchUpHere);
+  const catchUp = catchUpWithHome(parts, ownCatchUp);
   const copyAgeMs = (): number | undefined => {
     const follow = followOfAcls(store);
     return follow && parts.home?.ageMs(follow);
@@ -157,7 +157,7 @@ export function openAcl(parts: AclParts): Acl {
   });
   // This outlasts `stop`, because a stopping gateway still serves requests, and must not use cached permissions for them.
   loop.onCommit((touched) => {
-    if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = countsHere(parts);
+    if (touched.has(topic.acl) || touched.has(topic.migration)) isOn = usesOwnAcls(parts);
     if (touched.has(topic.migration)) defaultPolicy = defaultPolicyOf(parts);
     own.touch(touched);
     sealing?.touch(touched);
@@ -202,7 +202,7 @@ export function openAcl(parts: AclParts): Acl {
       if (!isEncrypted && server !== undefined) return Promise.reject(new Error(plaintextProblem));
       return server === undefined
         ? Promise.reject(new Error(noServerProblem))
-        : handOn(fleet, 'lan', otherServers(fleet), request);
+        : forwardToNearest(fleet, 'lan', otherServers(fleet), request);
     },
     propose: async (command) => {
       const outcome = await (sealing?.propose(command) ?? propose(command));
@@ -231,7 +231,7 @@ export function openAcl(parts: AclParts): Acl {
     ...resetFile(config),
   };
   const run = async (): Promise<void> => {
-    await untilComplete(fleet, store, catchUpHere, untilFounded(parts), stopped.signal);
+    await untilComplete(fleet, store, ownCatchUp, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
     // What this gateway was told before its restart is among what it has.
     revocations.note(fleet.members('lan').map(({ facts }) => facts.id));
@@ -329,7 +329,7 @@ async function openLoginMethods({ store, fleet }: AclParts): ReturnType<AclPort[
 }
 
 /** Whether the fleet's own ACLs are in force, rather than those of the Consul that is being migrated. */
-function countsHere({ store, config }: AclParts): boolean {
+function usesOwnAcls({ store, config }: AclParts): boolean {
   if (getAcl(store, 'bootstrap', '') !== undefined) return true;
   if (!config.fleetAcl.enabled || config.migration.sources.length > 0) return false;
   return phaseRules(store).length === 0 || migrationSource(store)?.acl === 'off';

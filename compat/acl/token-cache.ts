@@ -10,7 +10,7 @@ import { NewTokens } from './new-tokens.ts';
 import { policyWarning, type PolicyWarning } from './rules.ts';
 import {
   anonymousAccessorId,
-  rightsOf,
+  permissionsOf,
   type Grants,
   type PolicyRecord,
   type Scene,
@@ -256,12 +256,12 @@ export class TokenCache {
     const known = policies.flatMap(({ value }) => (value === null ? [] : [[value.id, value] as const]));
     const keyListPolicy = this.#options.keyListPolicy || (await this.#options.store.keyListPolicy(secret));
     const untilMs = Math.min(...[...readRoles, ...policies].map((each) => each.untilMs));
-    const rights = rightsOf(token, roles, new Map(known), { ...this.#options, keyListPolicy });
-    if (!rights.ok)
-      return { resolution: { kind: 'unavailable', message: rights.error, isLasting: true }, untilMs };
+    const permissions = permissionsOf(token, roles, new Map(known), { ...this.#options, keyListPolicy });
+    if (!permissions.ok)
+      return { resolution: { kind: 'unavailable', message: permissions.error, isLasting: true }, untilMs };
     const isAnonymous = secret === '' || token.accessorId === anonymousAccessorId;
     const caller = callerWith(
-      rights.value,
+      permissions.value,
       isAnonymous ? '' : token.accessorId,
       token.expiresMs,
       token.description,
@@ -284,8 +284,8 @@ export class TokenCache {
       return existing.resolution;
     }
     if (keeps) return { kind: 'unavailable', message: errorText(error) };
-    const rights = authorizerOf([], downPolicy);
-    return { kind: 'caller', caller: callerWith(rights, '') };
+    const permissions = authorizerOf([], downPolicy);
+    return { kind: 'caller', caller: callerWith(permissions, '') };
   }
 
   #keep(secret: string, resolved: Resolved): void {

@@ -56,7 +56,7 @@ export interface Scene {
  * The error names a policy that cannot be read: such a token must not be given the rest of its permissions, since what is missing
  * may be what denies.
  */
-export function rightsOf(
+export function permissionsOf(
   token: TokenRecord,
   roles: readonly Grants[],
   policies: ReadonlyMap<string, PolicyRecord>,

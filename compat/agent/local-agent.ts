@@ -10,7 +10,7 @@ import type { ReadView } from '../../src/state/store.ts';
 import { sourceTimelineOf } from '../../src/state/catalog/own-node-version.ts';
 import { topic } from '../../src/state/topics.ts';
 import type { CheckValue, NodeValue, ServiceValue } from '../../src/state/values.ts';
-import type { Standing } from '../acl/registration-rights.ts';
+import type { Standing } from '../acl/registration-permissions.ts';
 import { sameDefinition } from '../checks/definition.ts';
 import { systemPorts, type RunnerPorts } from '../checks/runner-ports.ts';
 import type { ServiceToDeregister } from '../checks/deregister-critical.ts';
@@ -31,7 +31,7 @@ import { readDefinitions, type DefinitionsConfig } from './configured-definition
 import { maintenanceCheck, maintenanceId, type LocalCheck, type LocalService } from './local-entries.ts';
 import { LocalState } from './local-state.ts';
 import { ownNode, serverService, serverServiceId } from './own-catalog-entries.ts';
-import { PublishingRights, type PublishingOptions } from './publishing-rights.ts';
+import { PublishingPermissions, type PublishingOptions } from './publishing-permissions.ts';
 import type { AgentOutcome, LocalPort } from './agent-port.ts';
 import type { CheckRegistration, ServiceRegistration } from './registration.ts';
 import { limitProblem } from './registration-limits.ts';
@@ -77,7 +77,7 @@ export class LocalAgent implements LocalPort {
   readonly #ports: RunnerPorts;
   #node: NodeValue;
   readonly #state: LocalState;
-  readonly #rights: PublishingRights;
+  readonly #permissions: PublishingPermissions;
   readonly #runner: CheckRunner;
   readonly #checkListeners = new Set<() => void>();
   readonly #serviceListeners = new Set<() => void>();
@@ -92,7 +92,7 @@ export class LocalAgent implements LocalPort {
     this.#node = ownNode(options.gateway);
     const { checks } = options.config;
     this.#state = new LocalState(options.view, this.#node.node, (checkId) => this.#runner.shown(checkId));
-    this.#rights = new PublishingRights(this.#state, this.#node.node, options);
+    this.#permissions = new PublishingPermissions(this.#state, this.#node.node, options);
     this.#runner = new CheckRunner({
       onUpdate: (update) => this.#onUpdate(update),
       onServicesDue: (due) => this.#reap(due),
@@ -152,7 +152,7 @@ export class LocalAgent implements LocalPort {
       throw new StartupError(`This node cannot be registered: ${outcome.message}`);
     }
     this.#alignRunner();
-    const isSettled = !this.#rights.awaitsRights && !wasCopiedOver && !this.#isCopiedOver();
+    const isSettled = !this.#permissions.awaitsPermissions && !wasCopiedOver && !this.#isCopiedOver();
     this.#armSync(isSettled ? syncIntervalMs : earlySyncMs);
     this.#endWatch = this.#options.onCommit((touched) => this.#onCommit(touched));
   }
@@ -370,7 +370,7 @@ export class LocalAgent implements LocalPort {
     if (this.#options.leaving?.() === true) return done;
     this.#state.adoptTags();
     const commands = await this.#diff();
-    if (this.#rights.awaitsRights) this.#armSync(earlySyncMs);
+    if (this.#permissions.awaitsPermissions) this.#armSync(earlySyncMs);
     if (commands.length > 0)
       this.#options.log.info({ changes: String(commands.length) }, 'Catalog of this node put right');
     return this.#propose([], [], commands);
@@ -408,7 +408,7 @@ export class LocalAgent implements LocalPort {
 
   /** The commands that repair the catalog, without those that a registration's token may not give (any more). */
   #diff(): Promise<readonly CatalogCommand[]> {
-    return this.#rights.allowed(() =>
+    return this.#permissions.allowed(() =>
       catalogDiff(this.#options.view, {
         node: this.#node,
         services: this.#catalogServices(),
@@ -471,7 +471,7 @@ export class LocalAgent implements LocalPort {
     if (publish) {
       const published = { ...check, published: { status, output } };
       this.#state.checks.update(checkId, published);
-      const standing = this.#rights.standingOf(published);
+      const standing = this.#permissions.standingOf(published);
       this.#publishing =
         standing instanceof Promise
           ? standing.then((found) => this.#publishCheck(checkId, found))
@@ -485,7 +485,7 @@ export class LocalAgent implements LocalPort {
     const check = this.#state.checks.get(checkId);
     // It may have been deregistered meanwhile.
     if (check === undefined || !this.#state.publishesCheck(checkId)) return Promise.resolve(done);
-    if (!this.#rights.mayPublish(check, standing)) {
+    if (!this.#permissions.mayPublish(check, standing)) {
       if (standing === 'unknown') this.#armSync(earlySyncMs);
       return Promise.resolve(done);
     }

@@ -73,8 +73,9 @@ export function dnsCatalog(view: ReadView, memo: TopicMemo, reads: Reads): DnsCa
 /** The part of a catalog that a caller may read. An instance requires permission on its service and on its node. */
 export function visibleCatalog(catalog: DnsCatalog, caller: Caller): DnsCatalog {
   if (isUnrestricted(caller)) return catalog;
-  const { rights } = caller;
-  const sees = (resource: 'node' | 'service', name: string): boolean => rights.allows(resource, name, 'read');
+  const { permissions } = caller;
+  const sees = (resource: 'node' | 'service', name: string): boolean =>
+    permissions.allows(resource, name, 'read');
   return {
     instances: (service, onlyPassing) =>
       catalog

@@ -190,7 +190,7 @@ function answerTarget(
         context,
       );
     case 'invalid':
-      return notThere(context);
+      return nameError(context);
   }
 }
 
@@ -350,7 +350,7 @@ function answerNode(question: Question, name: string, context: AnswerContext): S
  */
 function answerAddress(question: Question, hex: string, context: OwnContext): Sections {
   const ip = parseIpHex(hex);
-  if (ip === undefined) return notThere(context);
+  if (ip === undefined) return nameError(context);
   const above = question.name.slice(0, question.name.length - context.domain.length).toLowerCase();
   const type = ip.length === 4 ? 'A' : 'AAAA';
   const record = stringRecord(type, above + context.domain, ipText(ip), nodeTtlSeconds(context.config));
@@ -423,10 +423,10 @@ function found(
 type SoaContext = Pick<OwnContext, 'config' | 'nowMs' | 'domain'>;
 
 function withoutRecords(hasNamesBelow: boolean, context: SoaContext): Sections {
-  return hasNamesBelow ? nothingOfThisType(context) : notThere(context);
+  return hasNamesBelow ? nothingOfThisType(context) : nameError(context);
 }
 
-function notThere(context: SoaContext): Sections {
+function nameError(context: SoaContext): Sections {
   return { ...nothingOfThisType(context), rcode: ResponseCode.nxDomain };
 }
 

@@ -16,7 +16,7 @@ const replyForm = z.object({
 });
 
 /** Request headers that are forwarded. */
-const passedOn = ['cache-control', 'content-type', 'accept'] as const;
+const forwardedHeaders = ['cache-control', 'content-type', 'accept'] as const;
 
 /** The secret of the token that requests without one have: the other gateway must not give them its own default one. */
 const anonymousSecret = 'anonymous';
@@ -37,7 +37,7 @@ const ownHeaders: ReadonlySet<string> = new Set([
 /** `ownNode`: the name of this gateway. */
 export function packRequest(request: ApiRequest, ownNode: string, id?: string): Uint8Array {
   const headers: Record<string, string> = {};
-  for (const name of passedOn) {
+  for (const name of forwardedHeaders) {
     const value = request.header(name);
     if (value !== undefined) headers[name] = value;
   }

@@ -46,14 +46,14 @@ export function otherDatacenter(
 ): Forward | undefined {
   const there = gatewaysIn(fleet, datacenter);
   if (there.length === 0) return undefined;
-  return (request, signal) => handOn(fleet, 'wan', there, request, answerMsMax, signal);
+  return (request, signal) => forwardToNearest(fleet, 'wan', there, request, answerMsMax, signal);
 }
 
 /**
  * Has the nearest of these gateways that responds serve a request. If it fails, a read goes to the next one. A write is sent only
  * once, and only to a gateway that has just responded to a ping.
  */
-export async function handOn(
+export async function forwardToNearest(
   fleet: GossipFleet,
   pool: Pool,
   members: readonly MemberView[],

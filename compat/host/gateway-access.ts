@@ -12,7 +12,7 @@ import { isBeyondStaleLimit } from '../acl/stale-limit.ts';
 import { TokenCache, TokenUndecided } from '../acl/token-cache.ts';
 import type { AgentConfig } from '../config/agent-config.ts';
 import type { GatewayLink } from '../light/gateway-link.ts';
-import { hostAuthorizer, type HostRights } from '../light/host-rights.ts';
+import { hostAuthorizer, type HostPermissions } from '../light/host-permissions.ts';
 import { agentsPath } from '../light/protocol.ts';
 import { noServers, type GatewayProxy } from './gateway-proxy.ts';
 
@@ -37,10 +37,13 @@ export function gatewayAccess(
     // A gateway may look for an unknown token for longer than this agent waits.
     if (answer?.status !== 200)
       throw new TokenUndecided(answer?.body ?? 'the gateway has not resolved the token in time');
-    const told = JSON.parse(answer.body) as HostRights;
-    const rights = hostAuthorizer(told);
+    const told = JSON.parse(answer.body) as HostPermissions;
+    const permissions = hostAuthorizer(told);
     const expiresMs = told.expiresInMs === undefined ? undefined : askedMs + told.expiresInMs;
-    return { kind: 'caller', caller: rights ? callerWith(rights, told.accessorId, expiresMs) : unrestricted };
+    return {
+      kind: 'caller',
+      caller: permissions ? callerWith(permissions, told.accessorId, expiresMs) : unrestricted,
+    };
   };
   const unused = (): Promise<null> => Promise.resolve(null);
   const cache = new TokenCache({

@@ -100,12 +100,12 @@ export class GatewayProxy {
   /** To be called when the link has changed its gateway. Reads and renewals start again. Writes end where they are, if they can. */
   moved({ from, to, fault }: Move): void {
     const left = [...this.#waiting.short, ...this.#waiting.blocking].filter(({ gateway }) => gateway !== to);
-    for (const journey of left.filter(({ isIdempotent }) => isIdempotent)) {
+    const isSound = to !== undefined && fault === undefined;
+    for (const journey of left.filter((each) => each.isIdempotent)) {
       const { call } = journey;
-      const restart = (): void => void (this.#waiting.short.has(journey) && call?.cancel());
+      const isShort = (): boolean => this.#waiting.short.has(journey);
       // A sound gateway responds sooner than the agent attaches to the next one.
-      if (to !== undefined && fault === undefined && this.#waiting.short.has(journey))
-        setTimeout(restart, graceMs).unref();
+      if (isSound && isShort()) setTimeout(() => isShort() && call?.cancel(), graceMs).unref();
       else call?.cancel();
     }
     if (from !== undefined)

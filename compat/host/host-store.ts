@@ -132,7 +132,7 @@ export class HostStore {
         highest: store.highestIndex(),
         now,
         start: { index: 0, monoMs: now.monoMs },
-        rights: { termOf: () => 1 },
+        permissions: { termOf: () => 1 },
       });
       // Nobody waits for a tombstone here.
       collectTombstones(

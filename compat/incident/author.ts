@@ -39,11 +39,14 @@ export function withAuthor(write: Write, request: ApiRequest): Write {
 }
 
 /** A client can claim any host, so the address of its connection stands beside that: `web-1 via 10.0.0.7`. */
-export function shownAuthor({ token, description, host, address }: Author, { rights }: Caller): ShownAuthor {
-  const name = isNodeName(host) && !rights.allows('node', host, 'read') ? '<hidden>' : shownKey(host);
+export function shownAuthor(
+  { token, description, host, address }: Author,
+  { permissions }: Caller,
+): ShownAuthor {
+  const name = isNodeName(host) && !permissions.allows('node', host, 'read') ? '<hidden>' : shownKey(host);
   return {
     Token: token,
-    ...(description && rights.allowsPlain('acl', 'read') && { Description: description }),
+    ...(description && permissions.allowsPlain('acl', 'read') && { Description: description }),
     Host: host === address ? address : `${name} via ${address}`,
   };
 }

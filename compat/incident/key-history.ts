@@ -69,7 +69,7 @@ export async function readKeyHistory(
       ...(unread > 0
         ? [`${plural(unread, 'change is', 'changes are')} damaged or just removed, and left out.`]
         : []),
-      ...(isPrefix && !caller.rights.allowsKeyTree(key)
+      ...(isPrefix && !caller.permissions.allowsKeyTree(key)
         ? ['Keys that this token may not write are left out.']
         : []),
       ...migrationNotes(view, query),
@@ -87,7 +87,7 @@ async function lastChangesBelow(
     const page = await file.call('below', prefix, from);
     const last = page.at(-1);
     if (last === undefined) return { listed, count };
-    const allowed = page.filter(({ key }) => caller.rights.allows('key', key, 'write'));
+    const allowed = page.filter(({ key }) => caller.permissions.allows('key', key, 'write'));
     listed = [...listed, ...allowed].toSorted((a, b) => b.id - a.id).slice(0, limit);
     count += allowed.length;
     from = `${last.key}\0`;
@@ -121,7 +121,7 @@ function shown(
     Key: key,
     Time: new Date(atMs).toISOString(),
     Action: actionOf(change),
-    Author: caller.rights.allowsPlain('operator', 'read') ? named : 'hidden',
+    Author: caller.permissions.allowsPlain('operator', 'read') ? named : 'hidden',
     Before: before && versionOf(beforeStamp, before, hasValues),
     After: after && versionOf(stamp, after, hasValues),
     GapWithin: !isNext,
@@ -166,7 +166,7 @@ function migrationNotes(view: ReadView, { key, isPrefix }: HistoryQuery): readon
 export const ownPrefix = '_gw/';
 
 function concerns({ prefix }: Gap, { key, isPrefix, caller }: HistoryQuery): boolean {
-  const mayKnow = (name: string): boolean => prefix === '' || caller.rights.allows('key', name, 'write');
+  const mayKnow = (name: string): boolean => prefix === '' || caller.permissions.allows('key', name, 'write');
   return key.startsWith(prefix) ? mayKnow(key) : isPrefix && prefix.startsWith(key) && mayKnow(prefix);
 }
 

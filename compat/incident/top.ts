@@ -139,12 +139,14 @@ export function fullCoreNotes(
 /** As in reports, accessor IDs and addresses need no permission beyond `operator:read`. */
 function mayName(caller: Caller, { type, name }: Counted): boolean {
   if (type === 'prefix') return seesPrefix(caller, name);
-  return type === 'token' || !isNodeName(name) || caller.rights.allows('node', name, 'read');
+  return type === 'token' || !isNodeName(name) || caller.permissions.allows('node', name, 'read');
 }
 
 /** Whether the caller may see what is counted under a prefix. A prefix without a slash stands for the keys of the top level, or was cut. */
-export function seesPrefix({ rights }: Caller, prefix: string): boolean {
-  return prefix.endsWith('/') ? rights.allows('key', prefix, 'read') : rights.allowsEvery('key', 'read');
+export function seesPrefix({ permissions }: Caller, prefix: string): boolean {
+  return prefix.endsWith('/')
+    ? permissions.allows('key', prefix, 'read')
+    : permissions.allowsEvery('key', 'read');
 }
 
 function mostFrequent(all: Counted['requests']): string {

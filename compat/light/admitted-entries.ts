@@ -6,7 +6,7 @@ import type { Row, RowView } from '../../src/state/store.ts';
 import { encodeValue, type CheckValue, type ServiceValue } from '../../src/state/values.ts';
 import { nameCharsMax } from '../../src/state/write-limits.ts';
 import type { Resolution } from '../acl/access-control.ts';
-import { callerOf, deniedText, servicesOf, type Written } from '../acl/rights.ts';
+import { callerOf, deniedText, servicesOf, type Written } from '../acl/permissions.ts';
 import type { Blocked, HostState, WithToken } from './protocol.ts';
 
 export type Resolve = (secret: string) => Resolution | Promise<Resolution>;
@@ -22,7 +22,7 @@ export interface Admitted {
 export function writeProblem(resolution: Resolution, written: readonly Written[]): string | undefined {
   const caller = callerOf(resolution);
   if (caller.refusal !== undefined) return caller.refusal.message;
-  const lacking = written.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
+  const lacking = written.find(([resource, name]) => !caller.permissions.allows(resource, name, 'write'));
   return lacking && deniedText(caller, lacking[0], 'write', lacking[1]);
 }
 

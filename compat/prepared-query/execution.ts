@@ -128,11 +128,12 @@ export class PreparedQueries {
     );
     return whenKnown(here, (all) =>
       whenKnown(this.#nearNode(execution.near || query.service.near, execution), (from) => {
-        const { rights } = caller;
+        const { permissions } = caller;
         const wanted = all.filter((instance) => isWanted(instance, query.service));
         const seen = wanted.filter(
           ({ service, node }) =>
-            rights.allows('service', service.service, 'read') && rights.allows('node', node.node, 'read'),
+            permissions.allows('service', service.service, 'read') &&
+            permissions.allows('node', node.node, 'read'),
         );
         const instances = limited(this.#sorted(shuffled(seen, this.#ports.random), from), execution.limit);
         // As in Consul, the anonymous token is not told.

@@ -21,7 +21,7 @@ export interface UpstreamRequest {
 }
 
 /** The client's headers that mean something to Consul. */
-const passedOn = [
+const forwardedHeaders = [
   'accept',
   'accept-encoding',
   'authorization',
@@ -56,7 +56,7 @@ export function upstreamRequest(request: ApiRequest, highest: number): UpstreamR
   const strip = method === 'GET' && Number.isFinite(highest) && indexOf(request) > BigInt(highest);
   const raw = strip ? without(query.raw, 'index') : query.raw;
   const headers: Record<string, string> = {};
-  for (const name of passedOn) {
+  for (const name of forwardedHeaders) {
     const value = request.header(name);
     if (value !== undefined) headers[name] = value;
   }

@@ -13,7 +13,7 @@ import {
 import { decodeJsonBody } from '../wire/json-body.ts';
 import type { RouteContext } from './context.ts';
 import { deferredReply, failedRead } from './deferred-reply.ts';
-import { denied, lacks, needs, type Guard } from '../acl/rights.ts';
+import { denied, lacks, needs, type Guard } from '../acl/permissions.ts';
 import type { Handler, Route, RouteState } from './route.ts';
 
 // Endpoints of features that Grapevine does not have. Each responds as a Consul without the feature, with a message.
@@ -98,16 +98,16 @@ const readConfig: Handler = (request, context) => {
 const needsConfigEntry: Guard = ({ caller, method, rest }) => {
   const [, kind = '', name = ''] = /^([^/]+)\/(.+)$/.exec(rest) ?? [];
   if (!configKinds.has(kind)) return undefined;
-  const { rights } = caller;
+  const { permissions } = caller;
   const access = method === 'GET' ? 'read' : 'write';
   if (kind === 'service-intentions') {
-    return rights.allowsIntentions(name, access) ? undefined : denied(caller, 'intention', access, name);
+    return permissions.allowsIntentions(name, access) ? undefined : denied(caller, 'intention', access, name);
   }
   if (kind.startsWith('service-') || (access === 'read' && kind.endsWith('-gateway'))) {
     return lacks(caller, 'service', access, name);
   }
   if (access === 'read' && (kind === 'proxy-defaults' || kind === 'mesh')) return undefined;
-  return rights.allowsPlain('mesh', access) ? undefined : denied(caller, 'mesh', access);
+  return permissions.allowsPlain('mesh', access) ? undefined : denied(caller, 'mesh', access);
 };
 
 /** Deleting a config entry always succeeds, as there are none. */

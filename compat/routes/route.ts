@@ -2,7 +2,7 @@ import type { ApiRequest, Method, RouteResult } from '../wire/http.ts';
 import type { Query } from '../wire/query.ts';
 import type { EnterpriseParameters } from '../wire/read-options.ts';
 import type { AgentRouteContext, RouteContext } from './context.ts';
-import type { Guard } from '../acl/rights.ts';
+import type { Guard } from '../acl/permissions.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 

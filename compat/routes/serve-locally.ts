@@ -2,7 +2,7 @@ import { failure, type ApiRequest, type RouteResult } from '../wire/http.ts';
 import { ownBodyForms, unknownFieldRefusal } from './body-forms.ts';
 import type { RouteContext } from './context.ts';
 import { incompleteRefusal } from './readiness.ts';
-import { refusalOf } from '../acl/rights.ts';
+import { refusalOf } from '../acl/permissions.ts';
 import type { Route } from './route.ts';
 import type { Fresh } from '../wire/freshness.ts';
 import type { ReadOptions } from '../wire/read-options.ts';
@@ -27,7 +27,7 @@ export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
   const handler = route.methods[request.method];
   if (handler === undefined) return failure(405, `method ${request.method} not allowed`);
   const result =
-    refusalHere(asked) ??
+    localRefusal(asked) ??
     unknownFieldRefusal(request, route, ownBodyForms) ??
     handler(request, context, fresh);
   if (result.kind !== 'write') return result;
@@ -41,12 +41,12 @@ export function serveLocally(asked: Routed, fresh?: Fresh): RouteResult {
 /** What must pass the freshness check before `serveLocally`. Nobody is asked for a request that is refused anyway. */
 export function scopesToCheck(asked: Routed): readonly ReadScope[] {
   const { request, route } = asked;
-  return request.method === 'GET' && route.reads && refusalHere(asked) === undefined
+  return request.method === 'GET' && route.reads && localRefusal(asked) === undefined
     ? route.reads(request)
     : [];
 }
 
-function refusalHere({ request, route, context }: Routed): RouteResult | undefined {
+function localRefusal({ request, route, context }: Routed): RouteResult | undefined {
   if (route.takesRecoveryToken === true && request.caller.mayRecover === true) return undefined;
   const refusal = route.ignoresToken === true ? undefined : refusalOf(request.caller);
   return refusal ?? route.guard?.(request, context) ?? incompleteRefusal(request, route, context);

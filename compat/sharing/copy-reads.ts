@@ -20,14 +20,14 @@ import { forOwnClients } from '../fleet/wan-answers.ts';
 import { checkedInstances, type CheckedInstance, type CopiedService } from '../prepared-query/instances.ts';
 import { serveLocally, type RoutedRequest } from '../routes/serve-locally.ts';
 import { isOtherDatacenter } from '../routes/datacenter.ts';
-import { withCaller } from '../acl/rights.ts';
+import { withCaller } from '../acl/permissions.ts';
 import { TopicMemo } from '../watch/topic-memo.ts';
 import { failure, type Read, type Reply } from '../wire/http.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { wholeAnswer } from '../wire/take-answer.ts';
 import { copyDemand } from './copy-demand.ts';
 import type { CopyStates } from './copy-states.ts';
-import type { HomeRights } from './home-rights.ts';
+import type { HomePermissions } from './home-permissions.ts';
 import { silentText } from '../fleet/watched-calls.ts';
 
 export interface CopyReadsOptions {
@@ -35,7 +35,7 @@ export interface CopyReadsOptions {
   readonly scheduler: Scheduler;
   readonly fleet: Pick<FleetPort, 'freshness' | 'confirm'>;
   readonly states: CopyStates;
-  readonly rights: HomeRights;
+  readonly permissions: HomePermissions;
   /** Resolves once this gateway has all that the copy's home had before the call, or with the reason why it has not. */
   readonly catchUp: (follow: StoredFollow) => Promise<string | undefined>;
   readonly translateWanAddrs: boolean;
@@ -150,8 +150,8 @@ export class CopyReads {
     const visible = (all: readonly CheckedInstance[]): readonly CheckedInstance[] =>
       all.filter(
         (each) =>
-          caller.rights.allows('service', each.service.service, 'read') &&
-          caller.rights.allows('node', each.node.node, 'read'),
+          caller.permissions.allows('service', each.service.service, 'read') &&
+          caller.permissions.allows('node', each.node.node, 'read'),
       );
     return {
       ageMs: freshness.lastContactMs,
@@ -170,7 +170,7 @@ export class CopyReads {
 
   /** Undefined: the copy cannot serve this token now. */
   #serving(follow: StoredFollow, token: string): Serving | undefined {
-    const { view, states, rights } = this.#options;
+    const { view, states, permissions } = this.#options;
     const freshness = states.freshness(follow);
     const isHomeSilent = this.#isSilent(follow);
     if (freshness === undefined) return undefined;
@@ -179,7 +179,7 @@ export class CopyReads {
     const acls = follow.facts?.acls === 'off' ? undefined : followOfAcls(view);
     const hasAcls = acls === undefined || states.freshness(acls)?.knownLeader === true;
     if (!isHomeSilent && !(freshness.knownLeader && hasAcls)) return undefined;
-    const caller = rights.callerAt(follow, token);
+    const caller = permissions.callerAt(follow, token);
     return caller && { follow, freshness, caller, isHomeSilent };
   }
 

@@ -19,7 +19,7 @@ import { withQuery } from '../wire/http.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import { CopyReads } from './copy-reads.ts';
 import { CopyStates } from './copy-states.ts';
-import { HomeRights } from './home-rights.ts';
+import { HomePermissions } from './home-permissions.ts';
 import type { Propose } from '../../src/state/command.ts';
 import { isUnrestricted } from '../acl/access-control.ts';
 
@@ -39,7 +39,7 @@ export interface SharingParts {
 export interface Sharing {
   readonly port: SharingPort;
   readonly reads: CopyReads;
-  readonly rights: Pick<HomeRights, 'tokenAbroad' | 'requestAbroad'>;
+  readonly permissions: Pick<HomePermissions, 'tokenAbroad' | 'requestAbroad'>;
   readonly aclHome: AclHome;
   /** Responds to a follower of another datacenter, or a gateway of this one that needs a copy to catch up. */
   readonly serve: (body: Uint8Array, pool: Pool) => Promise<Uint8Array>;
@@ -128,7 +128,7 @@ export function openSharing(parts: SharingParts): Sharing {
     return result.ok ? confirm([root]) : result.error;
   };
   const states = new CopyStates({ view, fleet, wallMs, seenOf: (origin) => replica.writer(origin)?.seen });
-  const rights = new HomeRights({ view, acls, fleetMs: fleet.clock.fleetMs });
+  const permissions = new HomePermissions({ view, acls, fleetMs: fleet.clock.fleetMs });
   const { translateWanAddrs, discoveryStaleMsMax } = parts;
   const reaches = (datacenter: string): boolean =>
     gatewaysIn(fleet, datacenter).some((each) => !calls.isDown(each));
@@ -137,19 +137,19 @@ export function openSharing(parts: SharingParts): Sharing {
     scheduler,
     fleet,
     states,
-    rights,
+    permissions,
     catchUp,
     translateWanAddrs,
     discoveryStaleMsMax,
     reaches,
   });
   const stopHearing = loop.onCommit((touched) => {
-    for (const part of [home, follower, rights, reads]) part.touch(touched);
+    for (const part of [home, follower, permissions, reads]) part.touch(touched);
   });
   const ask: SharingPort['ask'] = async (datacenter, request) => {
     const forward = otherDatacenter(fleet, datacenter);
     if (forward === undefined) throw new Error(`no gateway in ${datacenter} is reachable`);
-    return forward(rights.requestAbroad(withQuery(request, 'dc', datacenter)));
+    return forward(permissions.requestAbroad(withQuery(request, 'dc', datacenter)));
   };
   return {
     port: {
@@ -160,7 +160,7 @@ export function openSharing(parts: SharingParts): Sharing {
       freshness: (follow) => states.freshness(follow),
     },
     reads,
-    rights,
+    permissions,
     aclHome: { ask, catchUp, ageMs: (follow) => states.freshness(follow)?.lastContactMs },
     serve: async (body, pool) => {
       if (pool === 'wan') return home.answer(body);

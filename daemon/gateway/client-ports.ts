@@ -81,7 +81,7 @@ export class ClientPorts {
         datacenter === current.config.datacenter
           ? migration.catalogElsewhere(datacenter)
           : (askDatacenter(fleet.port, datacenter, {
-              token: sharing.rights.tokenAbroad(current.config.acl.dnsToken),
+              token: sharing.permissions.tokenAbroad(current.config.acl.dnsToken),
             }) ?? migration.catalogElsewhere(datacenter)),
       isListed: async (datacenter) =>
         knownDatacenters(current.config.datacenter, fleet.port, store).includes(datacenter) ||

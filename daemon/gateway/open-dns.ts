@@ -1,6 +1,6 @@
 import type { AccessControl } from '../../compat/acl/access-control.ts';
 import type { Metrics } from '../../compat/agent/metrics.ts';
-import { callerOf } from '../../compat/acl/rights.ts';
+import { callerOf } from '../../compat/acl/permissions.ts';
 import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import type { AskRemote } from '../../compat/dns/remote-catalog.ts';
 import type { PreparedQueries } from '../../compat/prepared-query/execution.ts';

@@ -1,5 +1,5 @@
 import { randomBytes, randomUUID } from 'node:crypto';
-import { standingBy } from '../../compat/acl/registration-rights.ts';
+import { standingBy } from '../../compat/acl/registration-permissions.ts';
 import { buildAgent, type BuiltAgent } from '../../compat/agent/build-agent.ts';
 import { CertificateExpiry } from '../../compat/agent/certificate-expiry.ts';
 import type { AgentOutcome } from '../../compat/agent/agent-port.ts';

@@ -6,7 +6,7 @@ import type { AgentConfig } from '../../compat/config/agent-config.ts';
 import { tokenOf } from '../../compat/http/request/incoming-request.ts';
 import { createUi, type UiOptions } from '../../compat/http/pages/ui.ts';
 import type { RouteContext } from '../../compat/routes/context.ts';
-import { callerOf, denied, refusalOf } from '../../compat/acl/rights.ts';
+import { callerOf, denied, refusalOf } from '../../compat/acl/permissions.ts';
 import { Query } from '../../compat/wire/query.ts';
 import { packageDirectory } from '../package-version.ts';
 
@@ -48,7 +48,7 @@ async function report(
   if (migration === undefined) return { status: 404, body: 'no migration runs in this gateway' };
   const query = Query.parse((req.url ?? '').split('?')[1] ?? '') ?? Query.empty;
   const caller = callerOf(await access.resolve(tokenOf(req, query) || access.defaultToken));
-  const isAllowed = caller.rights.allowsPlain('operator', 'read');
+  const isAllowed = caller.permissions.allowsPlain('operator', 'read');
   const refusal = refusalOf(caller) ?? (isAllowed ? undefined : denied(caller, 'operator', 'read'));
   if (refusal !== undefined) return { status: refusal.status, body: String(refusal.body) };
   const given = ['reveal', 'evidence']

@@ -3,7 +3,7 @@ import { knownDatacenters } from '../../compat/fleet/datacenters.ts';
 import type { GossipFleet } from '../../compat/fleet/gossip-fleet.ts';
 import { PreparedQueries } from '../../compat/prepared-query/execution.ts';
 import type { GatewayFacts } from '../../compat/routes/context.ts';
-import { callerOf } from '../../compat/acl/rights.ts';
+import { callerOf } from '../../compat/acl/permissions.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import type { ReadView } from '../../src/state/store.ts';
@@ -44,7 +44,7 @@ export function openPreparedQueries(parts: {
     copyOf: (datacenter, service, token) => parts.sharing.reads.service(datacenter, service, token),
     askOther: (datacenter, path, token) => {
       const ask = askDatacenter(fleet, datacenter, {
-        token: parts.sharing.rights.tokenAbroad(token),
+        token: parts.sharing.permissions.tokenAbroad(token),
         answerMsMax,
       });
       if (ask !== undefined) return ask(path);

@@ -1,5 +1,5 @@
 import { changedByRequest } from '../../compat/acl/revocations.ts';
-import { renewed } from '../../compat/acl/rights.ts';
+import { renewed } from '../../compat/acl/permissions.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { failure, type Reply } from '../../compat/wire/http.ts';
 import type { OtherDatacenters } from '../fleet/other-datacenters.ts';

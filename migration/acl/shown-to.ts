@@ -4,7 +4,7 @@ import type {
   MigrationCommand,
   MigrationQuestion,
 } from '../../compat/routes/grapevine/migration-port.ts';
-import { deniedText, readsCatalog, readsEverything } from '../../compat/acl/rights.ts';
+import { deniedText, readsCatalog, readsEverything } from '../../compat/acl/permissions.ts';
 import { isNodeName } from '../../compat/incident/client-host.ts';
 import type { Overview } from '../gates/gate-overview.ts';
 import type { Plan, PlanProgress } from '../operators/plan.ts';
@@ -33,7 +33,7 @@ export function shownTo(
 
 /** Why a caller may not give a request that writes these keys at Consul; undefined: it may. */
 export function lacksForKeys(caller: Caller, keys: readonly string[]): string | undefined {
-  const lacking = keys.find((key) => !caller.rights.allows('key', key, 'write'));
+  const lacking = keys.find((key) => !caller.permissions.allows('key', key, 'write'));
   return lacking === undefined ? undefined : deniedText(caller, 'key', 'write', lacking);
 }
 
@@ -125,9 +125,9 @@ function failureShown<T extends { readonly failure: string }>(sweep: T, caller: 
 
 function nodesShown(
   nodes: HostCounts['left'] | undefined,
-  { rights }: Caller,
+  { permissions }: Caller,
 ): HostCounts['left'] | undefined {
-  return nodes && { ...nodes, names: nodes.names.filter((name) => rights.allows('node', name, 'read')) };
+  return nodes && { ...nodes, names: nodes.names.filter((name) => permissions.allows('node', name, 'read')) };
 }
 
 /** Parts report what they like, so every text is hidden unless its field is known. An entry about a key stays or goes as a whole. */
@@ -146,12 +146,14 @@ function partShown(value: unknown, caller: Caller): unknown {
 }
 
 function planShown({ redacted, ...plan }: Plan, caller: Caller): Omit<Plan, 'redacted'> {
-  const { rights } = caller;
+  const { permissions } = caller;
   const readsEntries =
-    readsCatalog(caller) && rights.allowsEvery('query', 'read') && rights.allowsEvery('session', 'read');
+    readsCatalog(caller) &&
+    permissions.allowsEvery('query', 'read') &&
+    permissions.allowsEvery('session', 'read');
   return {
     ...plan,
-    ...(!rights.allowsPlain('acl', 'read') && { access: redacted.access }),
+    ...(!permissions.allowsPlain('acl', 'read') && { access: redacted.access }),
     ...(!readsEverything(caller) && { needs: redacted.needs }),
     ...(!readsEntries && { leftBehind: redacted.leftBehind }),
     ...(!readsAgents(caller) && {
@@ -162,7 +164,9 @@ function planShown({ redacted, ...plan }: Plan, caller: Caller): Omit<Plan, 'red
         Object.entries(plan.refusedEndpointHosts).map(([path, hosts]) => [
           path,
           hosts.filter((host) =>
-            isNodeName(host) ? rights.allows('node', host, 'read') : rights.allowsEvery('node', 'read'),
+            isNodeName(host)
+              ? permissions.allows('node', host, 'read')
+              : permissions.allowsEvery('node', 'read'),
           ),
         ]),
       ),
@@ -173,7 +177,7 @@ function planShown({ redacted, ...plan }: Plan, caller: Caller): Omit<Plan, 'red
       some: plan.locks.some
         .filter(({ key }) => sees(caller, key))
         .map((lock) =>
-          caller.rights.allows('session', lock.node, 'read')
+          caller.permissions.allows('session', lock.node, 'read')
             ? lock
             : { ...lock, node: hidden, sessionName: hidden, ttl: '' },
         ),
@@ -231,10 +235,10 @@ function gatesShown(gates: readonly Gate[], caller: Caller): readonly Gate[] {
 }
 
 /** Consul shows the settings of its servers to such a token. */
-function readsAgents({ rights }: Caller): boolean {
-  return rights.allows('agent', '', 'read');
+function readsAgents({ permissions }: Caller): boolean {
+  return permissions.allows('agent', '', 'read');
 }
 
-function sees({ rights }: Caller, key: string): boolean {
-  return rights.allows('key', key, 'read');
+function sees({ permissions }: Caller, key: string): boolean {
+  return permissions.allows('key', key, 'read');
 }

@@ -149,7 +149,7 @@ export class VerdictCheck {
     if (own.kind === 'unavailable' && own.isLasting !== true) throw new Error(own.message);
     const isUnusedDefault = secret === '' && accessorId !== anonymousTokenId && !this.#hasTokenlessClients();
     const disagreements = verdicts
-      .filter((each) => each.allowed !== (own.kind === 'caller' && allows(own.caller.rights, each)))
+      .filter((each) => each.allowed !== (own.kind === 'caller' && allows(own.caller.permissions, each)))
       .map(({ allowed, ...question }) => ({
         ...question,
         accessorId,
@@ -167,10 +167,10 @@ export function openingFirst<T extends Disagreement>(all: readonly T[]): T[] {
   return all.toSorted((a, b) => rank(a) - rank(b)).slice(0, disagreementsMax);
 }
 
-function allows(rights: Authorizer, { resource, name, access }: AclVerdict): boolean {
-  if (access === 'list') return rights.allowsKeyList(name);
-  if (access === 'write-prefix') return rights.allowsKeyTree(name);
+function allows(permissions: Authorizer, { resource, name, access }: AclVerdict): boolean {
+  if (access === 'list') return permissions.allowsKeyList(name);
+  if (access === 'write-prefix') return permissions.allowsKeyTree(name);
   return resource === 'acl' || resource === 'keyring' || resource === 'operator'
-    ? rights.allowsPlain(resource, access)
-    : rights.allows(resource, name, access);
+    ? permissions.allowsPlain(resource, access)
+    : permissions.allows(resource, name, access);
 }

@@ -127,7 +127,11 @@ export class DualWriter {
    * Makes a write at Consul alone, unless this gateway missed a step of its keys. Undefined: the command is no write of
    * keys.
    */
-  writeThere(request: ApiRequest, command: Command, rules: readonly PhaseRule[]): Promise<Reply> | undefined {
+  writeAtConsul(
+    request: ApiRequest,
+    command: Command,
+    rules: readonly PhaseRule[],
+  ): Promise<Reply> | undefined {
     const plan = planWrite(this.#planContext, request, command, rules);
     return plan && this.#tracked(this.#leased.send(plan).then(({ reply }) => reply));
   }

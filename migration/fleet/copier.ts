@@ -21,7 +21,7 @@ export class CopierChoice implements Copier {
     this.#hasSource = hasSource;
   }
 
-  get isHere(): boolean {
+  get isThisGateway(): boolean {
     return this.#chosen?.nodeId === this.#gateway.nodeId;
   }
 

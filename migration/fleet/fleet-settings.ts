@@ -26,7 +26,7 @@ export function serveSettings(
       resolvesConsul: gateway.clock.monoMs() - (evidence.resolvedConsulMs?.() ?? -Infinity) < resolverMs,
       servesAnonymous: settings.acl.defaultToken === '' && servesAnonymous(),
     };
-    if (!copier.isHere || consul === undefined) return { ...own, consul: null };
+    if (!copier.isThisGateway || consul === undefined) return { ...own, consul: null };
     const nowMs = gateway.clock.monoMs();
     if (last === undefined || (!isReading && (nowMs - last.atMs > ageMsMax || known.kind === 'silent'))) {
       isReading = true;

@@ -68,7 +68,7 @@ export function openFounding(context: ConsulContext): MigrationPart<PartsStatus[
 
   const task = new Task(gateway.clock, {
     round: async () => {
-      if (copier.isHere && !isFinished(context)) await found();
+      if (copier.isThisGateway && !isFinished(context)) await found();
       return phases.source === undefined ? foundEveryMs : checkEveryMs;
     },
     retryMs: foundEveryMs,

@@ -17,7 +17,7 @@ export function untoldRemovalsFrom(
   exported: Pick<CatalogReverseReplication, 'toldThrough'> | undefined,
 ): number | undefined {
   if (phases.catalog?.phase !== 'cutover') return undefined;
-  if (copier.isHere) return exported?.toldThrough ?? 0;
+  if (copier.isThisGateway) return exported?.toldThrough ?? 0;
   const facts = peers.list().find(({ member }) => member.nodeName === copier.nodeName)?.facts;
   return facts === undefined ? 0 : Math.max(0, facts.catalogTold - skewUs);
 }

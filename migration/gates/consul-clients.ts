@@ -61,13 +61,13 @@ export function openConsulClients(
 
   let late = { count: 0, atMs: -Infinity };
   const isIn = (phase: Phase): boolean => phases.catalog?.phase === phase;
-  gateway.metrics.gauge('hosts.late', () => (copier.isHere && isIn('cutover') ? late.count : 0));
+  gateway.metrics.gauge('hosts.late', () => (copier.isThisGateway && isIn('cutover') ? late.count : 0));
   const round = async (): Promise<number> => {
     // It begins before the cutover, so that a `finish` right after it knows a whole minute.
     if (reading === undefined || !(isIn('local-reads') || isIn('cutover'))) return metricsIntervalMs / 2;
     await sampler?.followCopier();
     await sampler?.sample();
-    if (copier.isHere && isIn('cutover') && gateway.clock.monoMs() - late.atMs >= hostsEveryMs) {
+    if (copier.isThisGateway && isIn('cutover') && gateway.clock.monoMs() - late.atMs >= hostsEveryMs) {
       const agents = await readUnswapped(reading, gateway.view);
       if (agents.ok) late = { count: agents.value.clients.length, atMs: gateway.clock.monoMs() };
     }
@@ -103,8 +103,10 @@ class Sampler {
   }
 
   get #own(): readonly Server[] {
-    const { isHere } = this.#context.copier;
-    return this.#servers.filter(({ self }) => isHere || !this.#ofCopier.watched.includes(self?.node ?? ''));
+    const { isThisGateway } = this.#context.copier;
+    return this.#servers.filter(
+      ({ self }) => isThisGateway || !this.#ofCopier.watched.includes(self?.node ?? ''),
+    );
   }
 
   async read(): Promise<ConsulClients> {
@@ -136,7 +138,11 @@ class Sampler {
   async followCopier(): Promise<void> {
     const { gateway, copier } = this.#context;
     const atMs = gateway.clock.monoMs();
-    if (copier.isHere || copier.nodeName === undefined || atMs - this.#ofCopier.atMs < metricsIntervalMs)
+    if (
+      copier.isThisGateway ||
+      copier.nodeName === undefined ||
+      atMs - this.#ofCopier.atMs < metricsIntervalMs
+    )
       return;
     const told = await inTime(
       gateway.clock,

@@ -57,7 +57,7 @@ export interface GateFacts {
   /** Reverse replication; undefined: no gateway does it. */
   readonly reverse: ReverseFact | undefined;
   /** The highest index that Consul has shown, and the lowest that a gateway would show. */
-  readonly indexes: { readonly source: number; readonly lowestHere: number };
+  readonly indexes: { readonly source: number; readonly lowestAtGateways: number };
   /** Read only for a step into `cutover` or `final`. */
   readonly federation?: Federation | undefined;
   /** Read only for such a step of the catalog. */

@@ -115,15 +115,15 @@ export function repairGate({ repairs }: GateFacts): GateFinding {
 }
 
 export function indexGate({ indexes }: GateFacts): GateFinding {
-  const { source, lowestHere } = indexes;
+  const { source, lowestAtGateways } = indexes;
   if (source === 0) return unknown("Consul's index is not known");
-  const text = `Consul's index is ${source}, and the lowest of a gateway is ${lowestHere}`;
-  return lowestHere > source
+  const text = `Consul's index is ${source}, and the lowest of a gateway is ${lowestAtGateways}`;
+  return lowestAtGateways > source
     ? green(text)
     : red(`${text}: clients that wait would see indexes fall, and start over`);
 }
 
-export function rightsGate({ missingRights }: GateFacts): GateFinding {
+export function permissionsGate({ missingRights }: GateFacts): GateFinding {
   if (missingRights === undefined) return unknown('Consul does not say what the migration token may do');
   if (missingRights.length === 0)
     return green('the migration token may write all that reverse replication writes');

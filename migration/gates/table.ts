@@ -241,7 +241,7 @@ export const gateTable: readonly Row[] = [
     name: 'way-back-rights',
     question: 'rollback',
     steps: ['cutover'],
-    judge: judges.rightsGate,
+    judge: judges.permissionsGate,
     requires: 'The migration token may write everything that reverse replication writes.',
     remedy: 'Give it the [permissions](migration.md#permissions) that the gate names.',
   },

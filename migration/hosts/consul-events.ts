@@ -15,7 +15,7 @@ import type { NoAnswer, SourceAnswer } from '../consul/proxy/source-proxy.ts';
 import { isOver } from '../ports/is-over.ts';
 import type { ConsulContext } from '../ports/parts.ts';
 import { describeAnswer } from '../reverse/catalog/source-entries.ts';
-import { missingEventRights } from '../reverse/rights.ts';
+import { missingEventPermissions } from '../reverse/permissions.ts';
 
 const path = '/v1/event/list';
 const waitSeconds = 30;
@@ -99,7 +99,7 @@ export class ConsulEvents {
     this.#index = answer.header('x-consul-index') ?? '1';
     for (const event of this.#newEvents(answer)) {
       // The copier also tells the gateways that do not reach Consul.
-      if (copier.isHere) this.#log.fire(event);
+      if (copier.isThisGateway) this.#log.fire(event);
       else this.#log.receive(event);
     }
     return pauseMs;
@@ -119,7 +119,7 @@ export class ConsulEvents {
   async #checkPermission(signal: AbortSignal): Promise<void> {
     const { consul, phases } = this.#context;
     const missing =
-      phases.source?.acl === 'off' ? [] : await missingEventRights(consul.forClient.with({ signal }));
+      phases.source?.acl === 'off' ? [] : await missingEventPermissions(consul.forClient.with({ signal }));
     if (missing === undefined)
       throw new Error('Consul does not tell whether the migration token may read events');
     this.isDenied = missing.length > 0;

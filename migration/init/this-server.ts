@@ -28,10 +28,10 @@ export interface ThisServer {
 /** Undefined: the agent is no server, runs on another machine, or is hidden. */
 export async function findThisServer({ isServer, fields }: AgentSelf): Promise<ThisServer | undefined> {
   const advertiseAddr = String(fields('AdvertiseAddrLAN'));
-  const isHere =
+  const isThisMachine =
     inNetworks(advertiseAddr, ['127.0.0.0/8']) ||
     Object.values(networkInterfaces()).some((each) => each?.some(({ address }) => address === advertiseAddr));
-  if (process.platform !== 'linux' || !isServer || !isHere) return undefined;
+  if (process.platform !== 'linux' || !isServer || !isThisMachine) return undefined;
   const ports = { serfLan: Number(fields('SerfPortLAN')) };
   const found = findConsulProcess({ bindAddr: advertiseAddr, advertiseAddr, ports, given: {} });
   if (!found.ok) return undefined;

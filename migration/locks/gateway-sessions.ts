@@ -274,7 +274,7 @@ function hasAcls({ caller }: ApiRequest): boolean {
 }
 
 function allows(request: ApiRequest, nodeName: string, access: 'read' | 'write'): boolean {
-  return hasAcls(request) && request.caller.rights.allows('session', nodeName, access);
+  return hasAcls(request) && request.caller.permissions.allows('session', nodeName, access);
 }
 
 export function isUnregistered(reply: ProxiedReply): boolean {

@@ -203,14 +203,14 @@ class Pairs implements SessionPairs {
   }
 
   intercept(request: ApiRequest): ProxiedRequest | undefined {
-    if (this.#mode === 'none' || this.#isServedHere(request.path)) return undefined;
+    if (this.#mode === 'none' || this.#isServedByGateways(request.path)) return undefined;
     const gone = new AbortController();
     const passed = this.#requests.forward(request, gone.signal);
     const reply = this.#mode === 'paired' ? this.#paired(request, passed) : passed;
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   }
 
-  #isServedHere(path: string): boolean {
+  #isServedByGateways(path: string): boolean {
     const [, action, id] = /^\/v1\/session\/(renew|destroy|info)\/(.*)$/.exec(path) ?? [];
     const isId = id !== undefined && sessionIdProblem(id) === undefined;
     const row = isId ? getSession(this.#context.gateway.view, id) : undefined;
@@ -241,7 +241,7 @@ class Pairs implements SessionPairs {
 
   #isAtWork(): boolean {
     // Each gateway moves the sessions of its own node. The copier does all else.
-    if (!this.#context.copier.isHere && this.#mode !== 'here') return false;
+    if (!this.#context.copier.isThisGateway && this.#mode !== 'here') return false;
     if (this.#mode === 'paired' || this.#twins.ids.size > 0) return true;
     return this.#mode === 'here' && this.#hasStoppedTtls;
   }
@@ -283,7 +283,7 @@ class Pairs implements SessionPairs {
   /** Turns twins into sessions of the gateways, with their TTL and checks. It needs no Consul, which may have died. */
   async #move(): Promise<number> {
     const { gateway, copier } = this.#context;
-    const listed = copier.isHere && this.#twins.ids.size > 0 ? await this.#lastList() : undefined;
+    const listed = copier.isThisGateway && this.#twins.ids.size > 0 ? await this.#lastList() : undefined;
     const facts = movingFacts(this.#context);
     for (const id of [...this.#twins.ids]) {
       const row = getSession(gateway.view, id);
@@ -294,7 +294,7 @@ class Pairs implements SessionPairs {
         known === undefined ? sessionValue(row) : twinOf(known, gateway.nodeName),
         facts,
       );
-      if (moved === 'ended') await this.#end(copier.isHere ? [id] : []);
+      if (moved === 'ended') await this.#end(copier.isThisGateway ? [id] : []);
       else if (moved?.writer === gateway.nodeName) await this.#replace(moved.session);
     }
     const waiting = await startTtls(gateway, this.#source);

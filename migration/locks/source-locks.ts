@@ -90,7 +90,7 @@ export class SourceLocks {
     this.#options = options;
     this.#keeper = new Keeper(options.consul);
     this.#deleted = new DeletedLocks(options.gateway.clock.monoMs);
-    for (const { key, session } of this.#heldHere()) {
+    for (const { key, session } of this.#locksAtGateways()) {
       this.#locks.change(key, { isKept: true, isLasting: true, progress: { state: 'due' } });
       this.#note(key, this.#here(key) ?? null, session);
     }
@@ -333,7 +333,7 @@ export class SourceLocks {
    * @throws Trouble naming a lock whose session Consul does not have
    */
   restore(mayLose: boolean): void {
-    const held = this.#heldHere().filter(({ key }) => !this.#isRestoredEarly(key));
+    const held = this.#locksAtGateways().filter(({ key }) => !this.#isRestoredEarly(key));
     const unknown = held.filter(({ session }) => !isAtSource(this.#options.gateway.view, session));
     const [first] = unknown;
     if (first !== undefined && !mayLose)
@@ -360,7 +360,7 @@ export class SourceLocks {
   /** Aborts a rollback. The keeper takes back the locks that were already restored at Consul. */
   keep(): void {
     if (this.#goal === 'restore')
-      for (const { key } of this.#heldHere()) this.#locks.change(key, { isKept: true });
+      for (const { key } of this.#locksAtGateways()) this.#locks.change(key, { isKept: true });
     this.#aim(
       'keep',
       this.#keptKeys().filter((key) => this.#goalOf(key) === 'restore' || this.#locks.unsettled.has(key)),
@@ -490,7 +490,7 @@ export class SourceLocks {
     return value ? decodeKv(value) : undefined;
   }
 
-  #heldHere(): ReturnType<typeof locksBelow> {
+  #locksAtGateways(): ReturnType<typeof locksBelow> {
     const { gateway, rule, isOwn } = this.#options;
     return locksBelow(gateway.view, rule.prefix).filter(({ key }) => isOwn(key));
   }

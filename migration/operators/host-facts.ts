@@ -4,7 +4,7 @@ import { attachProblem, hasOwnName } from '../../src/state/catalog/attached-node
 import { authorityOf, rehearsalPrefix, type Phase } from '../../src/state/migration/phases.ts';
 import { sessionValue } from '../../src/state/sessions/health.ts';
 import { sessionsOfNode } from '../../src/state/sessions/sessions.ts';
-import { missingEventRights, missingHostRights } from '../reverse/rights.ts';
+import { missingEventPermissions, missingHostPermissions } from '../reverse/permissions.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { readList, readSessionNames } from '../consul/read/inventory.ts';
 import { readApiSettings } from '../consul/read/read-settings.ts';
@@ -77,9 +77,9 @@ export async function readHostFacts(
       readSourceNode(consul, hasOwnName(gateway.view, node) ? node : gatewayNodePrefix + node),
       readList(consul, `/v1/session/node/${encodeURIComponent(node)}`),
       readSessionNames(consul, nameAtConsul(gateway.view, node)),
-      missingHostRights(consul, gatewayNodePrefix + node, services),
-      missingHostRights(consul, node, services),
-      missingEventRights(consul),
+      missingHostPermissions(consul, gatewayNodePrefix + node, services),
+      missingHostPermissions(consul, node, services),
+      missingEventPermissions(consul),
       readApiSettings(consul),
     ]);
   const phase = phases.catalog?.phase ?? null;

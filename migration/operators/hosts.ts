@@ -1,4 +1,4 @@
-import { lightAgentNames } from '../ports/names-here.ts';
+import { lightAgentNames } from '../ports/local-keys.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ask, serve, type ReplyOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';

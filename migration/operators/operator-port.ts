@@ -52,7 +52,7 @@ import {
   schemaProblem,
   verifyRequest,
 } from './request-bodies.ts';
-import { panic, panicHere } from './panic.ts';
+import { panic, panicLocally } from './panic.ts';
 import { planMigration, type Plan, type PlanProgress, withMissingSettings } from './plan.ts';
 import { showRules } from './report/rule-metrics.ts';
 import { rehearse } from './rehearse.ts';
@@ -77,7 +77,7 @@ type Query = Readonly<Record<string, string>>;
 interface Asked {
   readonly body: unknown;
   /** Another gateway has forwarded the request to this one. */
-  readonly handedOn: boolean;
+  readonly isForwarded: boolean;
 }
 
 /** What came of a command or a question. */
@@ -117,12 +117,12 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   const doAt = async (
     nodeName: string | undefined,
     what: MigrationCommand | MigrationQuestion,
-    { body, handedOn }: Asked,
+    { body, isForwarded }: Asked,
     here: () => Promise<MigrationAnswer>,
   ): Promise<Outcome> => {
     if (nodeName === undefined) return noSource;
     if (nodeName === gateway.nodeName) return here();
-    if (handedOn) {
+    if (isForwarded) {
       // A request is forwarded only once, because two gateways may each consider the other responsible (rule O1). Any gateway
       // with `migration.source` may serve a request that only reads.
       if (hasConsul(context) && (what === 'plan' || what === 'verify')) return here();
@@ -153,7 +153,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
     const id = gateway.ownerOf(prefix);
     const owner = gateway.gateways().find(({ nodeId }) => nodeId === id)?.nodeName;
     const answer = owner === undefined ? noOwner : await doAt(owner, what, asked, here);
-    if (answer.isMisdirected !== true || asked.handedOn || gateway.clock.monoMs() >= dueMs) return answer;
+    if (answer.isMisdirected !== true || asked.isForwarded || gateway.clock.monoMs() >= dueMs) return answer;
     await gateway.clock.sleep(100);
     return atOwner(prefix, what, asked, here, dueMs);
   };
@@ -262,13 +262,16 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
 
   let planned: PlanProgress | undefined;
   const questions: Readonly<
-    Record<MigrationQuestion, (query: Query, handedOn: boolean, caller: Caller) => Promise<MigrationAnswer>>
+    Record<
+      MigrationQuestion,
+      (query: Query, isForwarded: boolean, caller: Caller) => Promise<MigrationAnswer>
+    >
   > = {
     status: async () => done(await fleetStatus()),
     gates: async () => done(await overview.read()),
     // With `progress`, it returns the progress of a plan that another request is waiting for.
-    plan: async (query, handedOn, caller) => {
-      const answer = await doAt(copier.nodeName, 'plan', { body: query, handedOn }, async () => {
+    plan: async (query, isForwarded, caller) => {
+      const answer = await doAt(copier.nodeName, 'plan', { body: query, isForwarded }, async () => {
         if (query['progress'] !== undefined) return done(planned ?? null);
         if (!hasConsul(context)) return noSource;
         const [endpoints, refusedEndpointHosts] = await Promise.all([
@@ -284,12 +287,12 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
           ),
         );
       });
-      if (handedOn || answer.status !== 200 || query['progress'] !== undefined) return answer;
+      if (isForwarded || answer.status !== 200 || query['progress'] !== undefined) return answer;
       return done({ ...(answer.body as object), usage: await report.usage(caller, 'short') });
     },
-    quarantine: (query, handedOn) => {
+    quarantine: (query, isForwarded) => {
       const { prefix = '', after = '' } = query;
-      return atOwner(prefix, 'quarantine', { body: query, handedOn }, async () => {
+      return atOwner(prefix, 'quarantine', { body: query, isForwarded }, async () => {
         if (query['value'] === undefined) return done(reverse.contested(prefix, after, contestedShown));
         const [row] = reverse.contested(prefix, '', 1);
         if (row?.key !== prefix) return done([]);
@@ -304,15 +307,15 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
         ]);
       });
     },
-    'acl-check': (query, handedOn) =>
-      doAt(readerName(), 'acl-check', { body: query, handedOn }, withConsul(parts.checkTakeOver)),
-    usage: async (_query, _handedOn, caller) => done(await report.usage(caller, 'full')),
+    'acl-check': (query, isForwarded) =>
+      doAt(readerName(), 'acl-check', { body: query, isForwarded }, withConsul(parts.checkTakeOver)),
+    usage: async (_query, _isForwarded, caller) => done(await report.usage(caller, 'full')),
     report: (query, _, caller) => report.answer('report', query, caller, state),
     samples: (query, _, caller) => report.answer('samples', query, caller, state),
   };
 
   const handleForwarded = (what: string, body: unknown): Promise<Outcome> => {
-    if (Object.hasOwn(commands, what)) return commands[what as MigrationCommand]({ body, handedOn: true });
+    if (Object.hasOwn(commands, what)) return commands[what as MigrationCommand]({ body, isForwarded: true });
     if (Object.hasOwn(questions, what)) {
       return questions[what as MigrationQuestion]((body ?? {}) as Query, true, unrestricted);
     }
@@ -320,7 +323,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
   };
   serve(gateway, calls.operatorRequest, ({ what, body }) => handleForwarded(what, body));
   serve(gateway, calls.panic, ({ prefix }) => {
-    panicHere(phases, parts.panicked, prefix);
+    panicLocally(phases, parts.panicked, prefix);
     return {};
   });
   serve(gateway, calls.usedEndpoints, () => requests.interceptor.unsupported.counts);
@@ -340,7 +343,7 @@ export function openOperatorPort(context: PartContext, parts: OperatorPortParts)
       const named = what === 'quarantine-drop' ? keepHereRequest.safeParse(body).data : undefined;
       const refusal = lacksForKeys(caller, named?.keys ?? []);
       if (refusal !== undefined) return { status: 403, body: refusal };
-      const answer = await commands[what]({ body, handedOn: false }).finally(
+      const answer = await commands[what]({ body, isForwarded: false }).finally(
         () => what === 'host' || overview.forget(),
       );
       return shownTo(caller, what, answer);

@@ -21,7 +21,7 @@ export async function panic(
   panicked: PanickedRules,
   { prefix, reason }: { readonly prefix: string; readonly reason: string },
 ): Promise<MigrationAnswer> {
-  const rules = panicHere(phases, panicked, prefix);
+  const rules = panicLocally(phases, panicked, prefix);
   const answers = await askAll(gateway, otherLiveGateways(gateway), calls.panic, { prefix, reason });
   const untold = failuresOf(answers).map(({ nodeName, why }) => `${nodeName}: ${why}`);
   const unstored = await Promise.all(rules.map((rule) => storePassthrough(gateway, rule, reason)));
@@ -44,7 +44,7 @@ export async function panic(
 }
 
 /** Puts the rules below a prefix that Consul owns into passthrough at this gateway, at once. Returns those rules. */
-export function panicHere(
+export function panicLocally(
   phases: ReplicaPhases,
   panicked: PanickedRules,
   prefix: string,

@@ -25,7 +25,7 @@ import { copiedValueBytesMax, shownName } from '../consul/rules/uncopied-keys.ts
 import type { UsageSummary } from '../report/usage/usage-model.ts';
 import { plural } from '../../compat/text/format.ts';
 import type { Phase } from '../../src/state/migration/phases.ts';
-import { missingRights } from '../reverse/rights.ts';
+import { missingRights } from '../reverse/permissions.ts';
 import { mayReadPolicies, readSourceAcl } from '../acl/read-acl.ts';
 import { readSourceTraits } from '../gates/source-gates.ts';
 import type { SettingsStatus } from '../status.ts';

@@ -89,9 +89,9 @@ export async function rehearse(context: ConsulContext, parts: RehearsalParts): P
     await step('cutover');
     await equal('nothing changed with the cutover', keysCount);
     await timed('writes at the gateways', async () => {
-      await writeHere(context, `${rehearsalPrefix}0/0`, 'changed here');
-      await writeHere(context, `${rehearsalPrefix}new`, 'made here');
-      await writeHere(context, `${rehearsalPrefix}1/1`, null);
+      await writeAtGateway(context, `${rehearsalPrefix}0/0`, 'changed here');
+      await writeAtGateway(context, `${rehearsalPrefix}new`, 'made here');
+      await writeAtGateway(context, `${rehearsalPrefix}1/1`, null);
     });
     await equal('Consul has them', keysCount);
     await step('local-reads');
@@ -184,7 +184,7 @@ async function writeAtSource(
 }
 
 /** `value`: null deletes the key. */
-async function writeHere({ gateway }: PartContext, key: string, value: string | null): Promise<void> {
+async function writeAtGateway({ gateway }: PartContext, key: string, value: string | null): Promise<void> {
   const outcome = await gateway.propose(
     value === null
       ? { kind: 'kv-delete', key }

@@ -67,7 +67,7 @@ export interface MigrationSettings {
 /** The gateway that copies from Consul, and copies the catalog back. */
 export interface Copier {
   /** Whether it is this one. */
-  readonly isHere: boolean;
+  readonly isThisGateway: boolean;
   /** A gateway that has priority has not yet told whether it has `migration.source`. This is the case right after a join. */
   readonly isProvisional?: boolean;
   /** Undefined: no gateway that is alive has `migration.source`. */

@@ -319,7 +319,7 @@ class LiveConsulReplication implements ConsulReplication {
   #reconsider(): void {
     this.#changing = this.#changing.then(async () => {
       const { copier, phases } = this.#context;
-      const isWanted = !this.#isStopped && copier.isHere && phases.known && !isOver(phases);
+      const isWanted = !this.#isStopped && copier.isThisGateway && phases.known && !isOver(phases);
       if (isWanted === (this.#run !== undefined)) return;
       if (isWanted) this.#begin();
       else {

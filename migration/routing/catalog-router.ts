@@ -15,7 +15,7 @@ import {
   readsGatewayNode,
   type GatewayEntryRequest,
 } from './gateway-node-requests.ts';
-import { hasKnownRights, type Routed, isConsistent } from './routed-request.ts';
+import { hasKnownPermissions, type Routed, isConsistent } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
 import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
@@ -54,11 +54,11 @@ export class CatalogRouter {
     const { catalog } = this.#context.phases;
     const { request } = asked;
     if (request.method === 'GET') {
-      if (hasKnownRights(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
+      if (hasKnownPermissions(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
       if (catalog === undefined) return this.#parts.source.passUnruled(asked);
       const { source, reads } = this.#parts;
-      const isHere = (): boolean => this.#isReadHere(asked);
-      if (!isHere()) return reads.noted(source.pass(asked, [catalog], isHere));
+      const isAtGateway = (): boolean => this.#isReadAtGateway(asked);
+      if (!isAtGateway()) return reads.noted(source.pass(asked, [catalog], isAtGateway));
       if (authorityOf(catalog.phase) === 'here') return undefined;
       return reads.checked({ asked, rule: catalog, forward: () => source.passUnobserved(asked, [catalog]) });
     }
@@ -70,7 +70,7 @@ export class CatalogRouter {
     return this.#parts.writes.admit(asked, {
       pause: this.#parts.pauses.pauseOf('catalog', ''),
       rules: catalog === undefined ? [] : [catalog],
-      targets: [catalogTarget(this.#isHere(asked) ? '' : nodeOf(request))],
+      targets: [catalogTarget(this.#isAtGateway(asked) ? '' : nodeOf(request))],
       route: () => this.#write(asked) ?? serveLocally(asked),
     });
   }
@@ -80,7 +80,7 @@ export class CatalogRouter {
     const result = serveLocally({ ...asked, request: here });
     const { gateway, proxy, phases } = this.#context;
     // Reverse replication leaves out the node of a swapped server.
-    const isEnough = isShared ? phases.catalog?.phase === 'final' : this.#isHere(asked);
+    const isEnough = isShared ? phases.catalog?.phase === 'final' : this.#isAtGateway(asked);
     if (result.kind !== 'write' || proxy === undefined || isEnough) return result;
     const written = async (): Promise<Reply> => {
       const reply = result.reply(await gateway.propose(result.command));
@@ -100,15 +100,16 @@ export class CatalogRouter {
     return { kind: 'deferred', reply: written() };
   }
 
-  #isReadHere(asked: RoutedRequest): boolean {
+  #isReadAtGateway(asked: RoutedRequest): boolean {
     const { catalog } = this.#context.phases;
     return (
-      this.#isHere(asked) && (catalog?.phase !== 'local-reads' || this.#parts.reads.serves(asked, catalog))
+      this.#isAtGateway(asked) &&
+      (catalog?.phase !== 'local-reads' || this.#parts.reads.serves(asked, catalog))
     );
   }
 
   /** Whether the phase lets this gateway serve the request by its own route. */
-  #isHere(asked: RoutedRequest): boolean {
+  #isAtGateway(asked: RoutedRequest): boolean {
     const { request } = asked;
     const { method, path } = request;
     const phase = this.#context.phases.catalog?.phase ?? 'passthrough';
@@ -120,7 +121,7 @@ export class CatalogRouter {
       !isWrite &&
       !isNearExternalNode(this.#context.gateway.view, near) &&
       !isConsistent(asked) &&
-      hasKnownRights(request)
+      hasKnownPermissions(request)
     );
   }
 
@@ -129,7 +130,7 @@ export class CatalogRouter {
     const { request } = asked;
     const { catalog } = phases;
     if (catalog === undefined) return this.#parts.source.passUnruled(asked);
-    if (this.#isHere(asked)) return undefined;
+    if (this.#isAtGateway(asked)) return undefined;
     const startedMs = gateway.clock.monoMs();
     const passed = this.#parts.source.pass(asked);
     if (passed.kind !== 'proxied' || !isDual(catalog.phase) || !registration.test(request.path))

@@ -27,7 +27,7 @@ export class ConsulIndexes {
 
   constructor(context: PartContext) {
     this.#context = context;
-    serve(context.gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#shownHere(each)));
+    serve(context.gateway, calls.consulIndexes, (asked) => asked.map((each) => this.#indexAtGateway(each)));
   }
 
   /** The request with Consul's indexes. Undefined: it has no index of a gateway. */
@@ -55,7 +55,7 @@ export class ConsulIndexes {
   /** Consul's index for each condition, or 0. */
   async #lookUp(conditions: readonly (Condition | undefined)[]): Promise<readonly number[]> {
     const { gateway } = this.#context;
-    const own = conditions.map((each) => (each === undefined ? 0 : this.#shownHere(each)));
+    const own = conditions.map((each) => (each === undefined ? 0 : this.#indexAtGateway(each)));
     const foreign = conditions.filter((each, at): each is Condition => each !== undefined && own[at] === 0);
     if (foreign.length === 0) return own;
     const answers = gateway.fellowServers().map(async (name) => {
@@ -73,7 +73,7 @@ export class ConsulIndexes {
   }
 
   /** Consul's index of the version. 0: this server does not show the index, or Consul was restored since. */
-  #shownHere({ kind, key, index }: Condition): number {
+  #indexAtGateway({ kind, key, index }: Condition): number {
     const { gateway, phases } = this.#context;
     const row = gateway.view.get(kind, key);
     if (row?.modifyIndex !== index || row.value === null) return 0;

@@ -1,5 +1,5 @@
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { Visible } from '../../compat/acl/rights.ts';
+import { Visible } from '../../compat/acl/permissions.ts';
 import { json, type ApiRequest, type Reply, type RouteResult } from '../../compat/wire/http.ts';
 import { Query } from '../../compat/wire/query.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';

@@ -41,6 +41,6 @@ async function ownNode(
   if (row === undefined) return undefined;
   const node = nodeValue(row);
   const caller = await callerOf(token);
-  const isDenied = caller.refusal !== undefined || !caller.rights.allows('node', node.node, 'read');
+  const isDenied = caller.refusal !== undefined || !caller.permissions.allows('node', node.node, 'read');
   return isDenied ? undefined : renderNode(node, gateway.datacenter, row);
 }

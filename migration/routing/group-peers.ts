@@ -196,10 +196,10 @@ export class GroupPeers {
   }
 
   #has({ rows }: Written): boolean {
-    const isHere = (row: NonNullable<Written['rows']>[number]): boolean => {
+    const hasArrived = (row: NonNullable<Written['rows']>[number]): boolean => {
       const existing = this.#context.gateway.view.get(row.kind, row.key);
       return existing !== undefined && compareVersions(existing, row) >= 0;
     };
-    return rows?.every(isHere) === true;
+    return rows?.every(hasArrived) === true;
   }
 }

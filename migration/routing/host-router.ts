@@ -1,4 +1,4 @@
-import { needsOperator, refusalOf } from '../../compat/acl/rights.ts';
+import { needsOperator, refusalOf } from '../../compat/acl/permissions.ts';
 import { agentsPath } from '../../compat/light/protocol.ts';
 import { forwardedFailure, unreachable } from '../../compat/proxy/replies.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';

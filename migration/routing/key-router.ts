@@ -32,7 +32,7 @@ import {
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import {
   hasConsulIndex,
-  hasKnownRights,
+  hasKnownPermissions,
   isBlocking,
   isConsistent,
   isStale,
@@ -57,7 +57,7 @@ import type { WriteAdmission } from './write-admission.ts';
 import type { WritePauses } from './write-pauses.ts';
 import { isListing, keysRead } from '../../compat/routes/kv/kv.ts';
 import { untilKeysChange } from './until-keys-change.ts';
-import { refusalOf, renewed } from '../../compat/acl/rights.ts';
+import { refusalOf, renewed } from '../../compat/acl/permissions.ts';
 
 /** Replication may stop while a query waits for the copy, so Consul is asked after this time in any case. */
 const copyWaitMsMax = 5000;
@@ -112,10 +112,10 @@ export class KeyRouter {
     const routing = this.#routingOfRead(request);
     if (needsOneSide(request) && routing.authority !== 'here') return failure(409, notYet(request.rest));
     if (routing.authority === undefined) return this.#list(asked);
-    if (this.#isReadHere(asked, routing)) return undefined;
+    if (this.#isReadAtGateway(asked, routing)) return undefined;
     const isMixingModes =
       isBlocking(asked) && !hasConsulIndex(asked) && this.#parts.copy.isCurrent(routing.rules);
-    if (isMixingModes && routing.reader === 'here' && hasKnownRights(request))
+    if (isMixingModes && routing.reader === 'here' && hasKnownPermissions(request))
       return this.#afterCopyChanges(asked);
     return this.#readAtConsul(asked, routing);
   }
@@ -123,12 +123,12 @@ export class KeyRouter {
   #readAtConsul(asked: RoutedRequest, { rules }: KeyRouting): ProxiedRequest | Reply {
     const { request } = asked;
     const { source } = this.#parts;
-    const isHere = (): boolean => this.#isReadHere(asked, this.#routingOfRead(request));
-    const passed = source.pass(asked, rules, isHere);
+    const isAtGateway = (): boolean => this.#isReadAtGateway(asked, this.#routingOfRead(request));
+    const passed = source.pass(asked, rules, isAtGateway);
     if (passed.kind !== 'proxied' || isStale(asked)) return passed;
     return whileSourceDecides(passed, {
       ...this.#stepCheck(asked, [request.rest], () => this.rulesOfRead(request)),
-      here: () => (isHere() ? source.answerAfterWait(asked) : undefined),
+      here: () => (isAtGateway() ? source.answerAfterWait(asked) : undefined),
     });
   }
 
@@ -175,7 +175,7 @@ export class KeyRouter {
       targets,
       route: () => {
         if (authority === undefined) return failure(409, mixedTree(phases, key));
-        if (authority === 'here') return this.#decideHere(serveLocally(asked));
+        if (authority === 'here') return this.#decideAtGateway(serveLocally(asked));
         return this.#writeAtConsul(asked, rules, { targets, deletes: method === 'DELETE' });
       },
     });
@@ -203,7 +203,7 @@ export class KeyRouter {
       // Behind a swapped server's gateway, Consul has the highest limit that a host may have.
       const isOverLimit =
         own.kind === 'reply' && own.status === 413 && this.#context.settings.server !== undefined;
-      if (isOverLimit || this.#isRefusedHere(asked)) return own;
+      if (isOverLimit || this.#isRefusedByGateway(asked)) return own;
       return writes.admit(asked, {
         pause: pauses.pauseOf('kv', '') ?? pauses.pauseOf('catalog', ''),
         rules: [],
@@ -219,7 +219,7 @@ export class KeyRouter {
     const keys = ops.flatMap((op) => (op.kind === 'kv' ? [op.key] : []));
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
-      if (this.#isReadHere(asked, { rules, authority, reader })) return undefined;
+      if (this.#isReadAtGateway(asked, { rules, authority, reader })) return undefined;
       const passed =
         this.#translated(asked, own.command, (now) => source.pass(now, rules)) ?? source.pass(asked, rules);
       if (passed.kind !== 'proxied' || isStale(asked)) return passed;
@@ -245,7 +245,7 @@ export class KeyRouter {
       targets: [...changesOf(ops).targets, ...ops.flatMap(catalogTargetsOf)],
       route: () => {
         if (authority === undefined) return mixedTxn(ops, routings);
-        if (authority === 'here') return this.#decideHere(own);
+        if (authority === 'here') return this.#decideAtGateway(own);
         if (!changesCatalog) return this.#writeAtConsul(asked, rules, changesOf(ops), own);
         const write = (now: RoutedRequest): RouteResult | ProxiedRequest =>
           this.#writeAtConsul(now, rules, changesOf(ops));
@@ -338,7 +338,7 @@ export class KeyRouter {
    * Whether this gateway both refuses a transaction and owns its keys. Other invalid transactions go to Consul, which returns its
    * own error.
    */
-  #isRefusedHere({ request, context }: RoutedRequest): boolean {
+  #isRefusedByGateway({ request, context }: RoutedRequest): boolean {
     const decoded = decodeTxn(request.body, context.limits);
     if (!decoded.ok || decoded.value.length === 0) return false;
     return joinRoutings(decoded.value.map((op) => this.#routingOfOp(op))).authority !== 'source';
@@ -369,10 +369,10 @@ export class KeyRouter {
    * Whether this gateway serves a read by its own route. Until the cutover it is like a follower of Consul, and serves only stale
    * reads. A stale blocking query with Consul's index stays at Consul, since it would return at once at this gateway.
    */
-  #isReadHere(asked: RoutedRequest, { rules, reader, authority }: KeyRouting): boolean {
+  #isReadAtGateway(asked: RoutedRequest, { rules, reader, authority }: KeyRouting): boolean {
     if (authority !== 'source') return authority === 'here';
     const { copy } = this.#parts;
-    if (reader !== 'here' || !isStale(asked) || !hasKnownRights(asked.request)) return false;
+    if (reader !== 'here' || !isStale(asked) || !hasKnownPermissions(asked.request)) return false;
     return (
       copy.servesStale(rules, asked.options.maxStaleMs) && !(hasConsulIndex(asked) && copy.isConsulReachable)
     );
@@ -431,7 +431,7 @@ export class KeyRouter {
     if (parsed.kind !== 'write') return undefined;
     const reply = rules.some(({ phase }) => isDual(phase))
       ? this.#writeDual(dual, asked, parsed.command, rules)
-      : dual.writeThere(request, parsed.command, guarded);
+      : dual.writeAtConsul(request, parsed.command, guarded);
     return reply && { kind: 'deferred', reply };
   }
 
@@ -451,7 +451,7 @@ export class KeyRouter {
   }
 
   /** A write that the gateways own. It may take a lock with a session that only Consul has yet. */
-  #decideHere(own: RouteResult): RouteResult {
+  #decideAtGateway(own: RouteResult): RouteResult {
     const { sessions } = this.#parts;
     const { gateway } = this.#context;
     if (own.kind !== 'write') return own;

@@ -19,18 +19,18 @@ import { isGatewayKey } from '../consul/rules/gateway-keys.ts';
 /** Merges Consul's list with this gateway's keys. Both are in the order of their keys, so only a slice of each is in memory. */
 export class ListMerge {
   /** The highest index of the keys that this gateway serves. */
-  indexHere = 0;
+  gatewayIndex = 0;
   /** Whether some of those are left out, since the client may not see them. */
-  hidesHere = false;
+  gatewayHides = false;
   /** False: the body ended early, since Consul's is no list or the client is gone. */
   isWhole = false;
   readonly #request: ApiRequest;
-  readonly #isHere: (key: string) => boolean;
+  readonly #isAtGateway: (key: string) => boolean;
   readonly #list: ListBody;
 
-  constructor(request: ApiRequest, isHere: (key: string) => boolean) {
+  constructor(request: ApiRequest, isAtGateway: (key: string) => boolean) {
     this.#request = request;
-    this.#isHere = isHere;
+    this.#isAtGateway = isAtGateway;
     this.#list = new ListBody(request);
   }
 
@@ -51,7 +51,7 @@ export class ListMerge {
       const fillsSlice = (before?: string): boolean => {
         for (; next.done !== true && !list.isSliceFull; next = rows.next()) {
           if (before !== undefined && compareUtf8(next.value.key, before) >= 0) break;
-          this.#addHere(next.value);
+          this.#addGatewayRow(next.value);
           list.passed += 1;
         }
         return list.isSliceFull;
@@ -59,7 +59,7 @@ export class ListMerge {
       for await (const slice of decodedSlices(source, decodeItems)) {
         if (!slice.ok || signal.aborted) return;
         for (const item of slice.value) {
-          const key = this.#keyThere(item);
+          const key = this.#keyOfConsulItem(item);
           if (key === undefined) continue;
           while (fillsSlice(key)) yield* list.endSlice();
           if (query.has('keys')) list.addName(key);
@@ -76,16 +76,16 @@ export class ListMerge {
   }
 
   /** The key of an item of Consul. Undefined: the list does not show the item. */
-  #keyThere(item: JsonValue): string | undefined {
+  #keyOfConsulItem(item: JsonValue): string | undefined {
     const key = isJsonObject(item) ? item['Key'] : item;
-    return typeof key !== 'string' || isGatewayKey(key) || this.#isHere(key) ? undefined : key;
+    return typeof key !== 'string' || isGatewayKey(key) || this.#isAtGateway(key) ? undefined : key;
   }
 
-  #addHere(row: KeyRow | ScannedRow): void {
-    if (!this.#isHere(row.key)) return;
-    this.indexHere = Math.max(this.indexHere, row.modifyIndex);
+  #addGatewayRow(row: KeyRow | ScannedRow): void {
+    if (!this.#isAtGateway(row.key)) return;
+    this.gatewayIndex = Math.max(this.gatewayIndex, row.modifyIndex);
     if ('live' in row ? !row.live : row.value === null) return;
-    if (!this.#request.caller.rights.allows('key', row.key, 'read')) this.hidesHere = true;
+    if (!this.#request.caller.permissions.allows('key', row.key, 'read')) this.gatewayHides = true;
     else if ('live' in row) this.#list.addName(row.key);
     else this.#list.add(renderKvEntry(row));
   }

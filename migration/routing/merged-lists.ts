@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import type { KeptBody } from '../../compat/http/response/body-store.ts';
-import { refusalOf, renewed } from '../../compat/acl/rights.ts';
+import { refusalOf, renewed } from '../../compat/acl/permissions.ts';
 import { jsonType, type ApiRequest, type Reply } from '../../compat/wire/http.ts';
 import { scheduler } from '../../src/runtime/scheduler.ts';
 import { PhaseTable } from '../../src/state/migration/rules.ts';
@@ -80,7 +80,7 @@ export class MergedLists {
     const { status, body, stored } = source;
     const sourceIndex = Number(source.header('x-consul-index') ?? 0);
     if (status !== 200 && !(status === 404 && sourceIndex > 0)) return asItCame(source);
-    const merged = new ListMerge(request, this.#keysHere());
+    const merged = new ListMerge(request, this.#gatewayKeyTest());
     const there = status === 200 ? (stored?.chunks() ?? [body]) : [Buffer.from('[]')];
     const kept = await keepBody(merged.body(there, view, signal));
     if (!kept.ok) return noRoom(kept.error);
@@ -88,8 +88,8 @@ export class MergedLists {
       kept.value.stored?.release();
       return signal.aborted ? unreachable('nobody waits for it') : asItCame(source);
     }
-    const index = this.#newIndex(nameOf(asked), sourceIndex, merged.indexHere);
-    const hides = merged.hidesHere || source.header('x-consul-results-filtered-by-acls') === 'true';
+    const index = this.#newIndex(nameOf(asked), sourceIndex, merged.gatewayIndex);
+    const hides = merged.gatewayHides || source.header('x-consul-results-filtered-by-acls') === 'true';
     const headers = {
       'X-Consul-Index': String(index),
       ...freshnessHeaders({
@@ -114,7 +114,7 @@ export class MergedLists {
     const { gateway, phases } = this.#context;
     const here = untilKeysChange(
       gateway,
-      { prefix, counts: this.#keysHere(), index: known.here },
+      { prefix, counts: this.#gatewayKeyTest(), index: known.here },
       done.signal,
     );
     // Another side may own some of the keys after a step.
@@ -133,7 +133,7 @@ export class MergedLists {
   }
 
   /** Tells for each key of a list whether the gateways own it. */
-  #keysHere(): (key: string) => boolean {
+  #gatewayKeyTest(): (key: string) => boolean {
     // A step that is made while a list is merged must not show a key twice, or not at all.
     const table = new PhaseTable(this.#context.phases.rules);
     return (key) => routingOfKey(table, key).authority === 'here';

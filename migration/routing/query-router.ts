@@ -12,7 +12,7 @@ import { readSourceQueries } from '../consul/read/read-queries.ts';
 import { goneQueryRecord, idOfCreated, queryRecord } from '../consul/rules/prepared-query.ts';
 import { takeOverQueries } from '../reverse/catalog/take-over-queries.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
-import { hasKnownRights, isBlocking, type Routed, isConsistent } from './routed-request.ts';
+import { hasKnownPermissions, isBlocking, type Routed, isConsistent } from './routed-request.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { inTime } from '../../src/kernel/clock.ts';
 import type { CatalogRouterParts } from './catalog-router.ts';
@@ -51,18 +51,18 @@ export class QueryRouter {
         route: () => this.#write(asked),
       });
     }
-    const isHere = (): boolean => this.#isReadHere(asked);
-    if (isHere()) {
+    const isAtGateway = (): boolean => this.#isReadAtGateway(asked);
+    if (isAtGateway()) {
       if (authorityOf(catalog.phase) === 'here') return undefined;
       return reads.checked({ asked, rule: catalog, forward: () => source.pass(asked) });
     }
     const isExecution = /\/(execute|explain)$/.test(request.path);
-    const passed = reads.noted(source.pass(asked, [], isExecution ? undefined : isHere));
+    const passed = reads.noted(source.pass(asked, [], isExecution ? undefined : isAtGateway));
     if (passed.kind !== 'proxied' || isBlocking(asked)) return passed;
     return { ...passed, reply: passed.reply.finally(underWay.begin([catalog])) };
   }
 
-  #isReadHere(asked: RoutedRequest): boolean {
+  #isReadAtGateway(asked: RoutedRequest): boolean {
     const { gateway, phases, proxy } = this.#context;
     const phase = phases.catalog?.phase ?? 'passthrough';
     // In the data of an old release, the catalog may be cut over without its queries. Consul serves them until `takeOverQueries`.
@@ -73,7 +73,7 @@ export class QueryRouter {
       phases.catalog?.phase === 'local-reads' &&
       !isConsistent(asked) &&
       this.#parts.reads.serves(asked, phases.catalog) &&
-      hasKnownRights(asked.request) &&
+      hasKnownPermissions(asked.request) &&
       !this.#isNearExternalNode(asked)
     );
   }

@@ -26,14 +26,14 @@ export async function replyOf(passed: ProxiedReply): Promise<Reply> {
     const value = passed.headers[at + 1] as string;
     const lower = name.toLowerCase();
     if (lower === 'content-type') contentType = value;
-    else if (!sentHere.has(lower)) headers[name] = value;
+    else if (!ownHeaders.has(lower)) headers[name] = value;
   }
   const body = passed.body instanceof Uint8Array ? passed.body : await wholeBody(passed.body, Infinity);
   const { status, isOwn } = passed;
   return { kind: 'reply', status, body, contentType, headers, ...(isOwn !== true && { isForwarded: true }) };
 }
 
-const sentHere: ReadonlySet<string> = new Set(['content-length', 'date', 'vary']);
+const ownHeaders: ReadonlySet<string> = new Set(['content-length', 'date', 'vary']);
 
 /** Refuses a list that fits neither into memory nor onto the disk. */
 export function noRoom(why: string): Reply {

@@ -25,6 +25,6 @@ export function isConsistent({ options }: RoutedRequest): boolean {
 }
 
 /** Whether this gateway knows the caller's permissions. If not, Consul serves the requests for the data that it owns. */
-export function hasKnownRights({ caller }: ApiRequest): boolean {
+export function hasKnownPermissions({ caller }: ApiRequest): boolean {
   return caller.refusal?.status !== 500;
 }

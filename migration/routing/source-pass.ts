@@ -4,7 +4,7 @@ import { authorityOf, clientRules, isCompared, type PhaseRule } from '../../src/
 import { isTrial, type PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { renewed } from '../../compat/acl/rights.ts';
+import { renewed } from '../../compat/acl/permissions.ts';
 import type { Routed } from './routed-request.ts';
 import { askedNear, nearOwnNode, withNodeFirst } from './near-own-node.ts';
 import { noSource, ownReplyOf } from './replies.ts';
@@ -58,15 +58,15 @@ export class SourcePass {
   }
 
   /**
-   * `rules`: the phase rules of what the request reads. `isHere`: whether this gateway serves such a request by now; a query that waits at
+   * `rules`: the phase rules of what the request reads. `isAtGateway`: whether this gateway serves such a request by now; a query that waits at
    * Consul is then served by this gateway.
    */
   pass(
     asked: RoutedRequest,
     rules: readonly PhaseRule[] = [],
-    isHere?: () => boolean,
+    isAtGateway?: () => boolean,
   ): ProxiedRequest | Reply {
-    return this.#pass(asked, rules, true, isHere);
+    return this.#pass(asked, rules, true, isAtGateway);
   }
 
   /** For `CatalogReads`, where the client may not get this response. So the report does not count it yet. */
@@ -78,7 +78,7 @@ export class SourcePass {
     asked: RoutedRequest,
     rules: readonly PhaseRule[],
     isObserved: boolean,
-    isHere?: () => boolean,
+    isAtGateway?: () => boolean,
   ): ProxiedRequest | Reply {
     const { proxy, gateway } = this.#context;
     const { request } = asked;
@@ -99,8 +99,8 @@ export class SourcePass {
     // A step does not wait for blocking queries, so they do not count as under way.
     const waits = upstream.blocksMs !== undefined;
     const reply =
-      waits && isHere !== undefined
-        ? this.#untilHere(asked, passed, isHere, cancel)
+      waits && isAtGateway !== undefined
+        ? this.#untilGatewayServes(asked, passed, isAtGateway, cancel)
         : passed.finally(this.#underWay.begin(waits ? [] : rules));
     return { kind: 'proxied', reply, cancel };
   }
@@ -111,15 +111,15 @@ export class SourcePass {
     return ownReplyOf({ ...asked, request }, this.#context.gateway);
   }
 
-  #untilHere(
+  #untilGatewayServes(
     asked: RoutedRequest,
     passed: Promise<ProxiedReply>,
-    isHere: () => boolean,
+    isAtGateway: () => boolean,
     cancel: () => void,
   ): Promise<ProxiedReply> {
     return new Promise((resolve, reject) => {
       const look = (): void => {
-        if (!isHere()) return;
+        if (!isAtGateway()) return;
         this.#waits.delete(look);
         resolve(this.answerAfterWait(asked));
         cancel();

@@ -34,8 +34,8 @@ export function completeBackup(
   return { kind: 'proxied', reply, cancel: () => gone.abort() };
 }
 
-function refusal(problem: string, { rights, refusal: unresolved }: Caller): Reply {
-  const maySave = unresolved === undefined && rights.allowsPlain('acl', 'write');
+function refusal(problem: string, { permissions, refusal: unresolved }: Caller): Reply {
+  const maySave = unresolved === undefined && permissions.allowsPlain('acl', 'write');
   return failure(
     500,
     `Consul's snapshot may lack acknowledged writes${maySave ? `, because ${problem}` : ''}. "grapevine status" says why. Save the gateways' data with ` +

@@ -35,7 +35,7 @@ export class JsonDirectory<T> {
     const stamp = stampOf(this.#path);
     if (stamp !== undefined && stamp === this.#all.stamp) return this.#all.value;
     const names =
-      ifThere(this.#path, () => readdirSync(this.#path))?.filter((name) => /^[\da-f]+$/.test(name)) ?? [];
+      ifExists(this.#path, () => readdirSync(this.#path))?.filter((name) => /^[\da-f]+$/.test(name)) ?? [];
     const files = new Map<string, Known<T>>();
     for (const name of names.toSorted()) {
       const known = this.#readFile(name);
@@ -52,7 +52,7 @@ export class JsonDirectory<T> {
     const file = join(this.#path, name);
     const [stamp, known] = [stampOf(file), this.#files.get(name)];
     if (stamp !== undefined && stamp === known?.stamp) return known;
-    const text = ifThere(file, () => readFileSync(file, 'utf8'));
+    const text = ifExists(file, () => readFileSync(file, 'utf8'));
     if (text === undefined) return undefined;
     const parsed = parseJson(text);
     return {
@@ -63,13 +63,13 @@ export class JsonDirectory<T> {
 }
 
 function stampOf(path: string): string | undefined {
-  const stats = ifThere(path, () => statSync(path));
+  const stats = ifExists(path, () => statSync(path));
   if (stats === undefined) return 'missing';
   const { ino, mtimeMs, size } = stats;
   return Math.abs(Date.now() - mtimeMs) > settledMs ? `${ino} ${mtimeMs} ${size}` : undefined;
 }
 
-function ifThere<T>(path: string, read: () => T): T | undefined {
+function ifExists<T>(path: string, read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {

@@ -15,7 +15,7 @@ export function denyByDefault(): Readonly<Record<string, unknown>> {
 }
 
 /** What the gateways' own token may do at the source: see docs/migration.md. */
-export const rightsOfGateways = `
+export const permissionsOfGateways = `
   key_prefix "" { policy = "write" }
   node_prefix "" { policy = "read" }
   node_prefix "grapevine-" { policy = "write" }
@@ -27,13 +27,13 @@ export const rightsOfGateways = `
 `;
 
 /** What a client needs that works below a prefix. With the last two each of its writes checks the term key. */
-export const rightsOfClient = (prefix: string): string => `
+export const permissionsOfClient = (prefix: string): string => `
   key_prefix "${prefix}" { policy = "write" }
   key_prefix "_gw/term/" { policy = "read" }
   key_prefix "_gw/mark/" { policy = "write" }
 `;
 
-/** Makes a token with these rights. Answers its secret. */
+/** Makes a token with these permissions. Answers its secret. */
 export async function makeToken(url: string, name: string, rules: string): Promise<string> {
   const made = async (what: string, body: object): Promise<Readonly<Record<string, string>>> => {
     const { status, text } = await ask('PUT', `${url}/v1/acl/${what}`, JSON.stringify(body));

@@ -7,7 +7,7 @@ import type { Report } from '../../migration/report/model.ts';
 import { msText } from '../../migration/report/number-text.ts';
 import { count, plural } from '../../compat/text/format.ts';
 import { phases, type Phase } from '../../src/state/migration/phases.ts';
-import { makeToken, rightsOfClient, rightsOfGateways } from './access.ts';
+import { makeToken, permissionsOfClient, permissionsOfGateways } from './access.ts';
 import { LiveClients, Watcher } from './clients.ts';
 import { fillWithBelievableData } from './data.ts';
 import { startFleet, untilSettled, type Fleet } from './fleet.ts';
@@ -83,7 +83,7 @@ export class Story {
 
   async #startClients(): Promise<string> {
     const { urls } = this.#source;
-    const token = await makeToken(urls.eu, 'shop', rightsOfClient(prefix));
+    const token = await makeToken(urls.eu, 'shop', permissionsOfClient(prefix));
     const clients = ['us-anna', 'us-bela', 'us-carl', 'eu-dora'].map((name) => ({
       name,
       token,
@@ -100,7 +100,7 @@ export class Story {
   async #startGateways(): Promise<string> {
     this.#fleet = await startFleet(
       this.#source,
-      await makeToken(this.#source.urls.eu, 'gateways', rightsOfGateways),
+      await makeToken(this.#source.urls.eu, 'gateways', permissionsOfGateways),
     );
     const us = this.#fleet.us.map(({ url }) => url);
     for (const [at, client] of this.#clients.clients.entries())

@@ -134,12 +134,12 @@ export class Sync {
   takeCaughtUp(): boolean {
     const { log } = this.#options;
     if (log.lostDots !== undefined) return false;
-    const isHere = this.#target?.every(
+    const hasArrived = this.#target?.every(
       ({ origin, seen }) =>
         origin === log.origin || missingRanges(seen, log.originLog(origin)?.seen ?? []).length === 0,
     );
-    if (isHere === true) this.#target = undefined;
-    return isHere === true;
+    if (hasArrived === true) this.#target = undefined;
+    return hasArrived === true;
   }
 
   /** Plans a sync with a peer, at that time or sooner. Without a peer: with a random one, mostly of this region. */
@@ -231,7 +231,7 @@ export class Sync {
         continue;
       }
       seenHere += countSeqs(here);
-      const ranges = this.#vectorDiff.missingHere({ origin, ranges: seen });
+      const ranges = this.#vectorDiff.missingLocally({ origin, ranges: seen });
       if (ranges.length > 0) missing.push({ origin, ranges });
     }
     session.peerLacks ||= this.#vectorDiff.hasOriginsUnknownTo(message);

@@ -21,14 +21,14 @@ export class VectorDiff {
   }
 
   /** The part of some ranges that is neither seen here nor waiting to be merged. */
-  missingHere({ origin, ranges }: OriginRanges): SeqRanges {
+  missingLocally({ origin, ranges }: OriginRanges): SeqRanges {
     const row = this.#origins.row(origin);
     return missingRanges(missingRanges(ranges, this.#origins.seen(row)), this.#applier.waitingSeqs(origin));
   }
 
   stillMissing(items: readonly OriginRanges[]): readonly OriginRanges[] {
     return items
-      .map((item) => ({ origin: item.origin, ranges: this.missingHere(item) }))
+      .map((item) => ({ origin: item.origin, ranges: this.missingLocally(item) }))
       .filter(({ ranges }) => ranges.length > 0);
   }
 

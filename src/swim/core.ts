@@ -261,7 +261,7 @@ export class SwimCore {
   forceOut(id: string, prune: boolean): void {
     const member = must(this.roster.get(id));
     if (member.state === 'suspect') {
-      this.#suspicions.intend(id, { incarnation: member.incarnation, prune, isOwnOrder: true });
+      this.#suspicions.intend(id, { incarnation: member.incarnation, prune, isOwnCommand: true });
     } else if (member.state !== 'alive') this.#out(member, prune, true);
   }
 
@@ -375,7 +375,7 @@ export class SwimCore {
     const { id, incarnation, state } = update;
     this.apply({ ...update, state: 'suspect', by: sender, ageMs: 0 }, 'gossip', sender);
     if (this.roster.get(id)?.state === 'suspect')
-      this.#suspicions.intend(id, { incarnation, prune: state === 'pruned', isOwnOrder: false });
+      this.#suspicions.intend(id, { incarnation, prune: state === 'pruned', isOwnCommand: false });
   }
 
   /** A region that was cut off returns with the news that all others have failed. They must not believe that of each other. */
@@ -442,9 +442,9 @@ export class SwimCore {
   }
 
   /** Only the gateway that got the command knows that the member has not left by itself, so that one looks for it. */
-  #out(member: Member, prune: boolean, isOwnOrder: boolean): void {
+  #out(member: Member, prune: boolean, isOwnCommand: boolean): void {
     const { facts, incarnation, factsIncarnation } = member;
-    if (isOwnOrder && member.state === 'failed') this.noteRemoved(member, true);
+    if (isOwnCommand && member.state === 'failed') this.noteRemoved(member, true);
     // Without a listener the news would wait until the cut ends, and then remove a live member.
     const spread = this.roster.liveCount > 1;
     if (prune) this.#prune(facts.id, incarnation, 0, spread);
@@ -501,7 +501,7 @@ export class SwimCore {
     if (member.state === 'suspect') return;
     const intent = this.#suspicions.takeIntent(id);
     if (intent?.incarnation === member.incarnation && !isLive(member))
-      this.#out(member, intent.prune, intent.isOwnOrder);
+      this.#out(member, intent.prune, intent.isOwnCommand);
   }
 
   #suspicionEnded(id: string): void {

@@ -42,7 +42,7 @@ export class MembershipDiff {
     const core = this.#core;
     const theirs = new Map(entries.map((entry) => [entry.id, entry]));
     const lacking: string[] = [];
-    const aliveThere: Member[] = [];
+    const aliveAtPeer: Member[] = [];
     for (const id of [...core.roster.ids(), ...core.roster.pruned().keys()]) {
       if (id < first || (to !== '' && id >= to)) continue;
       const known = this.#summaryOf(id);
@@ -56,7 +56,7 @@ export class MembershipDiff {
       if (told === undefined || overrides(known, told) || known.factsIncarnation > told.factsIncarnation)
         lacking.push(id);
       const isMissed = told !== undefined && known.state === 'failed' && isLive(told);
-      if (isMissed && member !== undefined && aliveThere.length < probesMax) aliveThere.push(member);
+      if (isMissed && member !== undefined && aliveAtPeer.length < probesMax) aliveAtPeer.push(member);
     }
     const wanted = entries
       .filter((told) => {
@@ -70,7 +70,7 @@ export class MembershipDiff {
     if (wanted.length > 0)
       core.send(from, 'stream', { kind: 'want', sender: core.selfId, ids: wanted.slice(0, summaryMax) });
     if (to === '') core.restored.noteCompared();
-    for (const member of aliveThere) if (member.facts.id !== sender) this.#prober.pingFailed(member);
+    for (const member of aliveAtPeer) if (member.facts.id !== sender) this.#prober.pingFailed(member);
   }
 
   onWant(from: Endpoint, ids: readonly string[]): void {

@@ -12,7 +12,7 @@ interface ForceOutIntent {
   readonly incarnation: number;
   readonly prune: boolean;
   /** This gateway got the command, and has not only heard of it. */
-  readonly isOwnOrder: boolean;
+  readonly isOwnCommand: boolean;
 }
 
 /** The suspicions that are open, each with the timer that ends it. */

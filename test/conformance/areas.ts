@@ -52,7 +52,7 @@ const configuredAreas: readonly Area[] = [sessions, transactionErrors, transport
 
 const aclConfig = accessControl.config ?? {};
 
-/** What these expect of a Consul is so without ACLs only: with them it looks at rights first, and says other words. */
+/** What these expect of a Consul is so without ACLs only: with them it looks at permissions first, and says other words. */
 const withoutAcls = new Set([
   'the health of mesh services is empty',
   'an unknown service is refused',
@@ -62,7 +62,7 @@ const withoutAcls = new Set([
   'a token has no effect without ACLs',
 ]);
 
-/** The areas with access control on. Clients with all rights see the same as without it. */
+/** The areas with access control on. Clients with all permissions see the same as without it. */
 function withAcls(...plain: readonly Area[]): readonly Area[] {
   return plain.map(({ name, scenarios, config }) => ({
     name,

@@ -180,7 +180,7 @@ const fileSystem: SmallDisk = {
   said: 'the disk is full: free some space',
 };
 
-/** Those that this system has: mounting takes rights that not every container gives. */
+/** Those that this system has: mounting takes permissions that not every container gives. */
 function smallDisks(): readonly SmallDisk[] {
   const mounts = spawnSync('sh', ['-c', "unshare -rm sh -c 'mount -t tmpfs tmpfs /mnt'"]).status === 0;
   return mounts ? [sizeLimit, fileSystem] : [sizeLimit];

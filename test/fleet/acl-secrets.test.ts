@@ -9,7 +9,7 @@ import { FleetProcess, type FleetGateway } from '../support/fleet-process.ts';
 import { rootCertificates } from 'node:tls';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
-/** Requests without a token have all rights, so that the support code works. */
+/** Requests without a token have all permissions, so that the support code works. */
 const acl = {
   enabled: true,
   default_policy: 'deny',

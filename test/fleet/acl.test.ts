@@ -14,7 +14,7 @@ function jwt(): string {
 }
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
-/** Requests without a token have all rights, so that the support code works; tests name the tokens that they mean. */
+/** Requests without a token have all permissions, so that the support code works; tests name the tokens that they mean. */
 const acl = {
   enabled: true,
   default_policy: 'deny',

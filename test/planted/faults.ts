@@ -116,7 +116,7 @@ export const plantedFaults: readonly PlantedFault[] = [
   {
     name: 'a panic forgets the term key',
     file: keyRouter,
-    change: ['dual.writeThere(request, parsed.command, guarded)', 'undefined'],
+    change: ['dual.writeAtConsul(request, parsed.command, guarded)', 'undefined'],
     caughtBy: 'simulator',
   },
   {

@@ -137,7 +137,7 @@ export class Migration {
         bypassWindowMs: 600_000,
         isSet: () => false,
       },
-      copier: { isHere: sim.name === copierName, nodeName: copierName, onChange: () => () => {} },
+      copier: { isThisGateway: sim.name === copierName, nodeName: copierName, onChange: () => () => {} },
       callerOf: () => unrestricted,
       evidence: noEvidence,
     };
@@ -176,7 +176,7 @@ export class Migration {
       rehearsals: { last: () => undefined },
       evidence: () => Promise.resolve([]),
       askSource: () => Promise.resolve(undefined),
-      askRights: () => Promise.resolve([]),
+      askPermissions: () => Promise.resolve([]),
       askAccess: () => Promise.resolve({ acl: 'off', policiesReadable: true }),
       askFit: () => Promise.resolve({ ownDatacenter: 'dc1', datacenter: 'dc1' }),
       directWrites: () => [],

@@ -8,8 +8,16 @@ const bytes = new Uint8Array([1]);
 
 function scopeOn(store: MemoryStore, highest = 100, nowUs = 50): WriteScope {
   const start = { index: highest, monoMs: 0 };
-  const rights = { termOf: () => 3 };
-  return new WriteScope({ store, origin: 1, headSeq: 10, highest, now: instantAt(nowUs), start, rights });
+  const permissions = { termOf: () => 3 };
+  return new WriteScope({
+    store,
+    origin: 1,
+    headSeq: 10,
+    highest,
+    now: instantAt(nowUs),
+    start,
+    permissions,
+  });
 }
 
 describe('a write scope', () => {

@@ -185,7 +185,7 @@ export function partContext(
     consul: openConsul(gateway, proxy, source),
     identity: new ConsulIdentity(gateway, phases, settings.sourceId),
     settings: { acl: defaultAclSettings, ...limits, ...shadow, ...settings, source },
-    copier: { isHere: true, nodeName: gateway.nodeName, onChange: () => () => {} },
+    copier: { isThisGateway: true, nodeName: gateway.nodeName, onChange: () => () => {} },
     callerOf: () => unrestricted,
     evidence: noEvidence,
   };

@@ -16,7 +16,7 @@ import { visible } from './parts/text.ts';
 import { TokenButton } from './parts/token-button.tsx';
 import { TokenPrompt } from './parts/token-prompt.tsx';
 import { servesOtherDatacenters, usePlace, type PageName, type Place } from './place.ts';
-import { RightsProvider, useAskedRights, useMay } from './rights.ts';
+import { GatewayFactsProvider, useAskedGatewayFacts, useMay } from './permissions.ts';
 import { token } from './token.ts';
 import { isRewritten } from './value.ts';
 import { TopPage } from './pages/top.tsx';
@@ -47,7 +47,7 @@ function useLogouts(): number {
 
 function App() {
   const place = usePlace();
-  const rights = useAskedRights();
+  const facts = useAskedGatewayFacts();
   const main = useRef<HTMLElement>(null);
   const isFirst = useRef(true);
   const logouts = useLogouts();
@@ -56,11 +56,11 @@ function App() {
   const isOffered = (page: PageName): boolean =>
     page === place.page || (page === 'access' ? readsAcls : isOperator || !operatorPages.includes(page));
   useLayoutEffect(() => {
-    document.title = [place.page === 'access' ? '' : place.name, titles[place.page], rights.node]
+    document.title = [place.page === 'access' ? '' : place.name, titles[place.page], facts.node]
       .filter((part) => part !== '')
       .map(visible)
       .join(' · ');
-  }, [place, rights.node]);
+  }, [place, facts.node]);
   useEffect(() => {
     // A screen reader begins at the new page, as after a page that was loaded.
     if (!isFirst.current) main.current?.focus();
@@ -68,18 +68,18 @@ function App() {
     scrollTo(0, 0);
   }, [place.page, place.name]);
   return (
-    <RightsProvider value={rights}>
+    <GatewayFactsProvider value={facts}>
       <a class="skip" href="#main">
         Skip to the content
       </a>
       <header class="top">
         <div class="inner">
           <h1>
-            Grapevine <span class="node">{visible(rights.node)}</span>
+            Grapevine <span class="node">{visible(facts.node)}</span>
           </h1>
           <DatacenterSwitch place={place} />
           <nav aria-label="Pages" class="pages">
-            {shownPages(rights.migrates, place)
+            {shownPages(facts.migrates, place)
               .filter(isOffered)
               .map((page) => (
                 <Link key={page} to={{ page, name: '' }} current={page === place.page}>
@@ -91,9 +91,9 @@ function App() {
         </div>
       </header>
       <main id="main" ref={main} tabIndex={-1}>
-        {rights.why !== null && (
+        {facts.why !== null && (
           <p id="read-only" role="status" class="notice">
-            Read-only: {visible(rights.why)}
+            Read-only: {visible(facts.why)}
           </p>
         )}
         <TokenPrompt />
@@ -102,7 +102,7 @@ function App() {
           {...place}
         />
       </main>
-    </RightsProvider>
+    </GatewayFactsProvider>
   );
 }
 

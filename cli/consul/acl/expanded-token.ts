@@ -1,20 +1,20 @@
 import { rulesText, syntheticPolicies } from '../../../compat/acl/synthetic-policies.ts';
 import type { Grants } from '../../../compat/acl/token-record.ts';
 import { variableOf } from './json.ts';
-import { datacentersText, group, type Link, type Rights } from './links.ts';
+import { datacentersText, group, type Link, type Permissions } from './links.ts';
 import type { Policy } from './policy.ts';
 
 /** What `?expanded` adds to a token. */
 export interface Expansion {
   readonly ExpandedPolicies?: readonly Policy[] | null;
-  readonly ExpandedRoles?: readonly (Rights & Link & { readonly Description: string })[] | null;
+  readonly ExpandedRoles?: readonly (Permissions & Link & { readonly Description: string })[] | null;
   readonly AgentACLDefaultPolicy?: string;
   readonly AgentACLDownPolicy?: string;
   readonly ResolvedByAgent?: string;
 }
 
 /** All rules behind a token, for `acl token read -expanded`. */
-export function expandedLines(token: Rights & Expansion): readonly string[] {
+export function expandedLines(token: Permissions & Expansion): readonly string[] {
   return [
     ...linkLines(token, token),
     '=== End of Authorizer Layer 0: Token ===',
@@ -31,11 +31,11 @@ export function expandedLines(token: Rights & Expansion): readonly string[] {
   ];
 }
 
-function linkLines(rights: Rights, expansion: Expansion): readonly string[] {
-  const policies = (rights.Policies ?? []).flatMap(
+function linkLines(permissions: Permissions, expansion: Expansion): readonly string[] {
+  const policies = (permissions.Policies ?? []).flatMap(
     ({ ID }) => expansion.ExpandedPolicies?.find((each) => each.ID === ID) ?? [],
   );
-  const roles = (rights.Roles ?? []).flatMap(
+  const roles = (permissions.Roles ?? []).flatMap(
     ({ ID }) => expansion.ExpandedRoles?.find((each) => each.ID === ID) ?? [],
   );
   const sections = {
@@ -44,15 +44,19 @@ function linkLines(rights: Rights, expansion: Expansion): readonly string[] {
       `\tID: ${ID}`,
       ...ruleLines(Description, Rules),
     ]),
-    'Service Identities': (rights.ServiceIdentities ?? []).flatMap(({ ServiceName: name, Datacenters }) => [
-      `Name: ${name} (${datacentersText(Datacenters)})`,
-      ...syntheticLines({ serviceIdentities: [{ name, datacenters: [] }] }),
-    ]),
-    'Node Identities': (rights.NodeIdentities ?? []).flatMap(({ NodeName: name, Datacenter: datacenter }) => [
-      `Name: ${name} (Datacenter: ${datacenter})`,
-      ...syntheticLines({ nodeIdentities: [{ name, datacenter }] }),
-    ]),
-    'Templated Policies': (rights.TemplatedPolicies ?? []).flatMap(
+    'Service Identities': (permissions.ServiceIdentities ?? []).flatMap(
+      ({ ServiceName: name, Datacenters }) => [
+        `Name: ${name} (${datacentersText(Datacenters)})`,
+        ...syntheticLines({ serviceIdentities: [{ name, datacenters: [] }] }),
+      ],
+    ),
+    'Node Identities': (permissions.NodeIdentities ?? []).flatMap(
+      ({ NodeName: name, Datacenter: datacenter }) => [
+        `Name: ${name} (Datacenter: ${datacenter})`,
+        ...syntheticLines({ nodeIdentities: [{ name, datacenter }] }),
+      ],
+    ),
+    'Templated Policies': (permissions.TemplatedPolicies ?? []).flatMap(
       ({ TemplateName: template, TemplateVariables, Datacenters }) => {
         const name = variableOf(TemplateVariables);
         return [

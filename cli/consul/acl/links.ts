@@ -28,7 +28,7 @@ export interface NodeIdentity {
 }
 
 /** What a token or a role links to. When it is read from a command line, a field is undefined for a kind that no flag names. */
-export interface Rights {
+export interface Permissions {
   readonly Policies?: readonly Link[] | null | undefined;
   readonly Roles?: readonly Link[] | null | undefined;
   readonly ServiceIdentities?: readonly ServiceIdentity[] | null | undefined;
@@ -51,11 +51,11 @@ interface LinkFlags {
 /** An `update` has the same flags again after `-append-`, and those for templates after `-replace-`. */
 type Prefix = '' | 'append' | 'replace';
 
-export type RightsFlags = LinkFlags & { readonly var?: readonly string[] } & {
+export type PermissionsFlags = LinkFlags & { readonly var?: readonly string[] } & {
   readonly [Name in keyof LinkFlags as `${Exclude<Prefix, ''>}${Capitalize<Name>}`]: LinkFlags[Name];
 };
 
-export function rightsFlags(withRoles: boolean): readonly Option[] {
+export function permissionsFlags(withRoles: boolean): readonly Option[] {
   return [...linkFlags('', 'Link', withRoles), ...templateFlags('', 'Link'), variableFlag()];
 }
 
@@ -81,12 +81,16 @@ export function templateUpdateFlags(): readonly Option[] {
   ];
 }
 
-function hasRights(rights: Rights): boolean {
-  return Object.values(rights).some((given) => given !== undefined);
+function hasPermissions(permissions: Permissions): boolean {
+  return Object.values(permissions).some((given) => given !== undefined);
 }
 
 /** What the flags with this prefix name. Malformed identities are found before anything is asked. */
-export async function readRights(open: () => Api, flags: RightsFlags, prefix: Prefix = ''): Promise<Rights> {
+export async function readPermissions(
+  open: () => Api,
+  flags: PermissionsFlags,
+  prefix: Prefix = '',
+): Promise<Permissions> {
   const flag = <Name extends keyof LinkFlags>(name: Name): LinkFlags[Name] =>
     flags[(prefix === '' ? name : prefix + name.replace(/^./, (first) => first.toUpperCase())) as Name];
   if (
@@ -104,14 +108,18 @@ export async function readRights(open: () => Api, flags: RightsFlags, prefix: Pr
   };
 }
 
-/** As `readRights`, for a new token or role. `missing` is the refusal if no flag links anything. */
-export async function readNewRights(open: () => Api, flags: RightsFlags, missing: string): Promise<Rights> {
+/** As `readPermissions`, for a new token or role. `missing` is the refusal if no flag links anything. */
+export async function readNewPermissions(
+  open: () => Api,
+  flags: PermissionsFlags,
+  missing: string,
+): Promise<Permissions> {
   if (flags.templatedPolicy && flags.templatedPolicyFile) {
     throw new Misuse('Cannot combine the use of templated-policy flag with templated-policy-file.');
   }
-  const rights = await readRights(open, flags);
-  if (!hasRights(rights)) throw new Misuse(missing);
-  return rights;
+  const permissions = await readPermissions(open, flags);
+  if (!hasPermissions(permissions)) throw new Misuse(missing);
+  return permissions;
 }
 
 async function links(
@@ -145,26 +153,26 @@ function nodeIdentity(text: string): NodeIdentity {
 
 /** One group of flags of an `update`: what it names, and whether that is added to the present links of a kind. */
 export interface Change {
-  readonly rights: Rights;
-  readonly appends: (kind: keyof Rights) => boolean;
+  readonly permissions: Permissions;
+  readonly appends: (kind: keyof Permissions) => boolean;
 }
 
 /** The links after an update. A kind that no flag names stays as it is. */
-export function updatedRights(before: Rights, changes: readonly Change[]): Rights {
-  const updated = <Field extends keyof Rights>(
+export function updatedPermissions(before: Permissions, changes: readonly Change[]): Permissions {
+  const updated = <Field extends keyof Permissions>(
     kind: Field,
-    keyOf: (item: NonNullable<Rights[Field]>[number]) => string,
-  ): Rights[Field] => {
-    const [change, ...more] = changes.filter(({ rights }) => rights[kind] !== undefined);
+    keyOf: (item: NonNullable<Permissions[Field]>[number]) => string,
+  ): Permissions[Field] => {
+    const [change, ...more] = changes.filter(({ permissions }) => permissions[kind] !== undefined);
     if (more.length > 0) {
       throw new Misuse(
         `Cannot combine flags that replace and flags that append ${kind}: use one or the other`,
       );
     }
     if (change === undefined) return before[kind];
-    const all = [...(change.appends(kind) ? (before[kind] ?? []) : []), ...(change.rights[kind] ?? [])];
+    const all = [...(change.appends(kind) ? (before[kind] ?? []) : []), ...(change.permissions[kind] ?? [])];
     // An item with the key of a present one takes its place.
-    return [...new Map(all.map((item) => [keyOf(item), item])).values()] as unknown as Rights[Field];
+    return [...new Map(all.map((item) => [keyOf(item), item])).values()] as unknown as Permissions[Field];
   };
   const linkKey = ({ ID, Name }: Link): string => ID ?? `name ${Name}`;
   return {
@@ -180,10 +188,10 @@ export function updatedRights(before: Rights, changes: readonly Change[]): Right
 }
 
 /** What the flags with `-append-` and `-replace-` change. */
-export async function readChanges(open: () => Api, flags: RightsFlags): Promise<readonly Change[]> {
+export async function readChanges(open: () => Api, flags: PermissionsFlags): Promise<readonly Change[]> {
   return [
-    { rights: await readRights(open, flags, 'append'), appends: () => true },
-    { rights: await readRights(open, flags, 'replace'), appends: () => false },
+    { permissions: await readPermissions(open, flags, 'append'), appends: () => true },
+    { permissions: await readPermissions(open, flags, 'replace'), appends: () => false },
   ];
 }
 
@@ -196,18 +204,18 @@ export function datacentersText(datacenters: readonly string[] | null | undefine
   return `Datacenters: ${(datacenters ?? []).join(', ') || 'all'}`;
 }
 
-export function rightsLines(rights: Rights, indent = ''): readonly string[] {
+export function permissionsLines(permissions: Permissions, indent = ''): readonly string[] {
   const link = ({ ID, Name }: Link): string => `${ID} - ${Name}`;
   const sections = {
-    Policies: rights.Policies?.map(link),
-    Roles: rights.Roles?.map(link),
-    'Service Identities': rights.ServiceIdentities?.map(
+    Policies: permissions.Policies?.map(link),
+    Roles: permissions.Roles?.map(link),
+    'Service Identities': permissions.ServiceIdentities?.map(
       ({ ServiceName, Datacenters }) => `${ServiceName} (${datacentersText(Datacenters)})`,
     ),
-    'Node Identities': rights.NodeIdentities?.map(
+    'Node Identities': permissions.NodeIdentities?.map(
       ({ NodeName, Datacenter }) => `${NodeName} (Datacenter: ${Datacenter})`,
     ),
-    'Templated Policies': rights.TemplatedPolicies?.flatMap(
+    'Templated Policies': permissions.TemplatedPolicies?.flatMap(
       ({ TemplateName, TemplateVariables, Datacenters }) => [
         TemplateName,
         ...(variableOf(TemplateVariables) === '' ? [] : [`   Name: ${variableOf(TemplateVariables)}`]),

@@ -8,18 +8,18 @@ import { fullId, idOfName, roles } from './ids.ts';
 import { asStruct } from './json.ts';
 import {
   readChanges,
-  readNewRights,
-  readRights,
-  rightsFlags,
-  rightsLines,
+  readNewPermissions,
+  readPermissions,
+  permissionsFlags,
+  permissionsLines,
   templateUpdateFlags,
-  updatedRights,
-  type Rights,
-  type RightsFlags,
+  updatedPermissions,
+  type Permissions,
+  type PermissionsFlags,
 } from './links.ts';
 import { fieldLines, metaFields, type Indexes } from './text.ts';
 
-interface Role extends Indexes, Rights {
+interface Role extends Indexes, Permissions {
   readonly ID: string;
   readonly Name: string;
   readonly Description: string;
@@ -41,14 +41,14 @@ const descriptionFlag = () => textFlag('description', 'text', 'What it is for.')
 
 export function addRole(acl: Command): void {
   const role = addGroup(acl, 'role', 'Manage roles');
-  addConsulCommand<RoleFlags & RightsFlags>(role, 'create', {
+  addConsulCommand<RoleFlags & PermissionsFlags>(role, 'create', {
     summary: 'Create a role',
     description: 'Creates a role: permissions that tokens can have together.',
     asks: 'datacenter',
-    flags: [nameFlag(), descriptionFlag(), metaFlag(), ...rightsFlags(false)],
+    flags: [nameFlag(), descriptionFlag(), metaFlag(), ...permissionsFlags(false)],
     run: async ({ flags, api }) => {
       if ((flags.name ?? '') === '') throw new Misuse("Missing required '-name' flag");
-      const rights = await readNewRights(
+      const permissions = await readNewPermissions(
         api,
         flags,
         'Cannot create a role without specifying -policy-name, -policy-id, -service-identity, -node-identity, -templated-policy-file or -templated-policy at least once',
@@ -56,7 +56,7 @@ export function addRole(acl: Command): void {
       const created = await during(
         'Failed to create new role',
         api().json<Role>('PUT', '/v1/acl/role', {
-          body: { Name: flags.name, Description: flags.description ?? '', ...rights },
+          body: { Name: flags.name, Description: flags.description ?? '', ...permissions },
         }),
       );
       return { text: shownRole(created, flags.meta), json: asStruct('role', created) };
@@ -84,7 +84,7 @@ export function addRole(acl: Command): void {
             14,
             '   ',
           ),
-          ...rightsLines(each, '   '),
+          ...permissionsLines(each, '   '),
         ])
         .join('\n');
       return { text: all.length === 0 ? undefined : `${text}\n`, json: asStruct('role', all) };
@@ -101,7 +101,7 @@ export function addRole(acl: Command): void {
       return { text: shownRole(found, meta), json: asStruct('role', found) };
     },
   });
-  addConsulCommand<RoleFlags & RightsFlags>(role, 'update', {
+  addConsulCommand<RoleFlags & PermissionsFlags>(role, 'update', {
     summary: 'Change a role',
     description:
       'Changes what the flags give, and adds permissions. With -no-merge everything else is emptied.',
@@ -112,7 +112,7 @@ export function addRole(acl: Command): void {
       descriptionFlag(),
       metaFlag(),
       boolFlag('no-merge', 'Empty what the flags do not give.'),
-      ...rightsFlags(false),
+      ...permissionsFlags(false),
       ...templateUpdateFlags(),
     ],
     run: async ({ flags, api: open }) => {
@@ -122,8 +122,8 @@ export function addRole(acl: Command): void {
       const api = open();
       const before = await readById(api, flags.id ?? '');
       const kept: Partial<Role> = flags.noMerge === true ? {} : before;
-      const rights = updatedRights(kept, [
-        { rights: await readRights(open, flags), appends: () => true },
+      const permissions = updatedPermissions(kept, [
+        { permissions: await readPermissions(open, flags), appends: () => true },
         ...(await readChanges(open, flags)),
       ]);
       const changed = await during(
@@ -133,7 +133,7 @@ export function addRole(acl: Command): void {
             ID: before.ID,
             Name: flags.name || before.Name,
             Description: flags.description || (kept.Description ?? ''),
-            ...rights,
+            ...permissions,
           },
         }),
       );
@@ -191,5 +191,5 @@ function shownRole(role: Role, meta = false): string {
     ],
     14,
   );
-  return `${[...fields, ...rightsLines(role)].join('\n')}\n`;
+  return `${[...fields, ...permissionsLines(role)].join('\n')}\n`;
 }

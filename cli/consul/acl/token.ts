@@ -10,18 +10,18 @@ import { asStruct } from './json.ts';
 import {
   linkFlags,
   readChanges,
-  readNewRights,
-  readRights,
-  rightsFlags,
-  rightsLines,
+  readNewPermissions,
+  readPermissions,
+  permissionsFlags,
+  permissionsLines,
   templateUpdateFlags,
-  updatedRights,
-  type Rights,
-  type RightsFlags,
+  updatedPermissions,
+  type Permissions,
+  type PermissionsFlags,
 } from './links.ts';
 import { fieldLines, metaFields, shownTime, type Field, type Indexes } from './text.ts';
 
-interface Token extends Indexes, Rights {
+interface Token extends Indexes, Permissions {
   readonly AccessorID: string;
   readonly SecretID?: string;
   readonly Description: string;
@@ -50,7 +50,7 @@ const descriptionFlag = () => textFlag('description', 'text', 'What it is for.')
 
 export function addToken(acl: Command): void {
   const token = addGroup(acl, 'token', 'Manage tokens');
-  addConsulCommand<TokenFlags & RightsFlags & CreateFlags>(token, 'create', {
+  addConsulCommand<TokenFlags & PermissionsFlags & CreateFlags>(token, 'create', {
     summary: 'Create a token',
     description: 'Creates a token with the given permissions, and shows its secret.',
     asks: 'datacenter',
@@ -60,11 +60,11 @@ export function addToken(acl: Command): void {
       durationFlag('expires-ttl', 'How long it is valid.'),
       boolFlag('local', 'Valid in this datacenter only.'),
       metaFlag(),
-      ...rightsFlags(true),
+      ...permissionsFlags(true),
       textFlag('secret', 'id', 'Its secret. Default: a random one.'),
     ],
     run: async ({ flags, api }) => {
-      const rights = await readNewRights(
+      const permissions = await readNewPermissions(
         api,
         flags,
         'Cannot create a token without specifying -policy-name, -policy-id, -role-name, -role-id, -service-identity, -node-identity, -templated-policy, or -templated-policy-file at least once',
@@ -80,7 +80,7 @@ export function addToken(acl: Command): void {
             ...(flags.expiresTtl === undefined
               ? {}
               : { ExpirationTTL: formatGoDuration(flags.expiresTtl * nsPerMs) }),
-            ...rights,
+            ...permissions,
           },
         }),
       );
@@ -151,7 +151,7 @@ export function addToken(acl: Command): void {
       return { text: shownToken(created), json: asStruct('token', created) };
     },
   });
-  addConsulCommand<TokenFlags & RightsFlags & UpdateFlags>(token, 'update', {
+  addConsulCommand<TokenFlags & PermissionsFlags & UpdateFlags>(token, 'update', {
     summary: 'Change a token',
     description:
       'Changes what the flags name, and keeps the rest. -policy-name replaces all its policies, -append-policy-name adds\n' +
@@ -165,7 +165,7 @@ export function addToken(acl: Command): void {
       boolFlag('merge-roles', 'Keep its roles.'),
       boolFlag('merge-service-identities', 'Keep its service identities.'),
       metaFlag(),
-      ...rightsFlags(true),
+      ...permissionsFlags(true),
       ...linkFlags('append-', 'Add', true),
       ...templateUpdateFlags(),
       boolFlag('upgrade-legacy', 'Give a legacy token these permissions in place of its rules.'),
@@ -179,14 +179,14 @@ export function addToken(acl: Command): void {
       if (flags.upgradeLegacy === true && (before.Rules ?? '') === '') {
         throw new Misuse("Can't use -upgrade-legacy on a non-legacy token");
       }
-      const merges: Partial<Record<keyof Rights, boolean | undefined>> = {
+      const merges: Partial<Record<keyof Permissions, boolean | undefined>> = {
         Policies: flags.mergePolicies,
         Roles: flags.mergeRoles,
         ServiceIdentities: flags.mergeServiceIdentities,
         NodeIdentities: flags.mergeNodeIdentities,
       };
-      const rights = updatedRights(before, [
-        { rights: await readRights(open, flags), appends: (kind) => merges[kind] === true },
+      const permissions = updatedPermissions(before, [
+        { permissions: await readPermissions(open, flags), appends: (kind) => merges[kind] === true },
         ...(await readChanges(open, flags)),
       ]);
       const changed = await during(
@@ -194,7 +194,7 @@ export function addToken(acl: Command): void {
         open().json<Token>('PUT', `/v1/acl/token/${before.AccessorID}`, {
           body: {
             ...before,
-            ...rights,
+            ...permissions,
             Rules: flags.upgradeLegacy === true ? undefined : before.Rules,
             Description: flags.description || before.Description,
           },
@@ -257,7 +257,7 @@ async function readToken(
   );
 }
 
-export function shownToken(token: Token, meta = false, links = rightsLines(token)): string {
+export function shownToken(token: Token, meta = false, links = permissionsLines(token)): string {
   const fields: readonly Field[] = [
     ['AccessorID', token.AccessorID],
     ['SecretID', token.SecretID ?? ''],

@@ -84,7 +84,7 @@ export function hostAdmission({
       const resolution = await access.resolve(token);
       if (resolution.kind === 'unavailable')
         return `The agent token cannot be checked: ${resolution.message}`;
-      if (resolution.kind === 'refused' || !resolution.caller.rights.allows('node', node, 'write'))
+      if (resolution.kind === 'refused' || !resolution.caller.permissions.allows('node', node, 'write'))
         return `This listener requires an agent token with node:write on the host (acl.tokens.agent), or ${certificate}`;
     }
     admitted.add(socket);

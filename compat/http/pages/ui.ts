@@ -95,7 +95,7 @@ export function createUi(options: UiOptions): RequestHandler {
     if (isFront && path !== base) return send(req, res, { ...failure(301, ''), headers: { Location: base } });
     if (name === 'report') return sendReport(req, res);
     if (name === 'frame') return send(req, res, frame);
-    if (file === undefined) return send(req, res, rights(req));
+    if (file === undefined) return send(req, res, permissions(req));
     return send(req, res, {
       kind: 'reply',
       status: 200,
@@ -127,7 +127,7 @@ export function createUi(options: UiOptions): RequestHandler {
   }
 
   /** Tells the page whether its user may change anything, and if not, why. */
-  function rights(req: IncomingMessage): Reply {
+  function permissions(req: IncomingMessage): Reply {
     const address = req.socket.remoteAddress ?? '';
     const why = options.mayWrite(address)
       ? pageHostProblem(req.headers.host, options.pageHosts)

@@ -108,6 +108,6 @@ function treeOf(key: string): readonly string[] {
 /** While a gateway cannot tell what a token allows, Consul decides, and the write counts. */
 function mayWrite({ caller }: ApiRequest, key: string): boolean {
   return caller.refusal === undefined
-    ? caller.rights.allows('key', key, 'write')
+    ? caller.permissions.allows('key', key, 'write')
     : caller.refusal.status === 500;
 }

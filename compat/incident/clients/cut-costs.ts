@@ -80,12 +80,13 @@ export function* cutsOf(
   view: ReadView,
   fleet: Fleet,
   { replies, missed }: Replies<Dependencies>,
-  { rights }: Caller,
+  { permissions }: Caller,
 ): Steps<Cuts> {
   const told = [...replies.values()];
   const regionOfNode = regionsOfNodes(view, fleet, farNodes(told.flatMap(({ hosts }) => hosts)));
-  const nodeName = (node: string): string => (rights.allows('node', node, 'read') ? node : hidden);
-  const keyName = (key: string): string => (key === '' || rights.allows('key', key, 'read') ? key : hidden);
+  const nodeName = (node: string): string => (permissions.allows('node', node, 'read') ? node : hidden);
+  const keyName = (key: string): string =>
+    key === '' || permissions.allows('key', key, 'read') ? key : hidden;
 
   const hosts = told.flatMap(({ region, hosts: all }) =>
     all.map(({ node, why }) => ({
@@ -107,7 +108,7 @@ export function* cutsOf(
   yield* forEach(heldLocks(view), ({ key, node = '' }) => {
     const [holder, needs] = [regionOfNode(node), ownerRegion(key)];
     if (needs === undefined) return;
-    const shownNode = (): string => (rights.allows('session', node, 'read') ? nodeName(node) : hidden);
+    const shownNode = (): string => (permissions.allows('session', node, 'read') ? nodeName(node) : hidden);
     if (holder !== undefined && holder !== needs)
       locks.add(holder, () => ({ Key: keyName(key), Node: shownNode(), Needs: needs }));
     // A holder watches its own lock, which is listed as lost.
@@ -122,7 +123,7 @@ export function* cutsOf(
     const [place, needs] = [regionOfNode(node), sessionRegion(row)];
     if (paired === true || place === undefined || needs === undefined || place === needs) return;
     sessions.add(place, () => ({
-      Node: rights.allows('session', node, 'read') ? nodeName(node) : hidden,
+      Node: permissions.allows('session', node, 'read') ? nodeName(node) : hidden,
       Keys: view
         .indexedKeys(Kind.kv, { ix: row.key, key: '' }, listedMax)
         .flatMap(({ ix, key }) => (ix === row.key ? keyName(key) : [])),
@@ -151,7 +152,7 @@ export function* cutsOf(
     return fleet
       .members('lan')
       .filter(({ state, facts }) => state !== 'left' && facts.region === place)
-      .map(({ facts }) => (rights.allows('node', facts.name, 'read') ? facts.endpoint.address : hidden))
+      .map(({ facts }) => (permissions.allows('node', facts.name, 'read') ? facts.endpoint.address : hidden))
       .toSorted();
   };
   const costOf = (place: string): CutCost => ({

@@ -38,9 +38,12 @@ export function clientsUsing(counts: ClientCounts, { of, name }: Used): Users['c
 }
 
 /** Adds up what all gateways know. As in `top`, the name of a node needs `node:read`. */
-export function sumUsers({ replies, missed }: Replies<Users>, { rights }: Caller): Omit<UsersBody, 'Name'> {
+export function sumUsers(
+  { replies, missed }: Replies<Users>,
+  { permissions }: Caller,
+): Omit<UsersBody, 'Name'> {
   const shown = (host: string): string =>
-    !isNodeName(host) || rights.allows('node', host, 'read') ? host : '<hidden>';
+    !isNodeName(host) || permissions.allows('node', host, 'read') ? host : '<hidden>';
   const clients = [...replies].flatMap(([gateway, users]) =>
     users.clients.map((each) => ({
       ...each,

@@ -17,14 +17,14 @@ function withKeys(handler: Handler): Handler {
   return (request, context) => {
     const { acl } = context;
     if (acl === undefined || isOtherDatacenter(request, context)) return handler(request, context);
-    if (acl.needsServer) return { kind: 'deferred', reply: handedOn(request, acl) };
+    if (acl.needsServer) return { kind: 'deferred', reply: forwarded(request, acl) };
     const { fetchingKeys } = acl;
     if (fetchingKeys === undefined) return handler(request, context);
     return { kind: 'deferred', reply: fetchingKeys.then(() => replyOf(handler(request, context), context)) };
   };
 }
 
-async function handedOn(request: ApiRequest, acl: AclPort): Promise<Reply> {
+async function forwarded(request: ApiRequest, acl: AclPort): Promise<Reply> {
   let reply: Reply;
   try {
     reply = await acl.askServer(request);

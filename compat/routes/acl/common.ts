@@ -23,7 +23,7 @@ import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply, failedRead, unansweredHeaders } from '../deferred-reply.ts';
-import { denied, type Guard } from '../../acl/rights.ts';
+import { denied, type Guard } from '../../acl/permissions.ts';
 import type { Handler } from '../route.ts';
 import { followOfAcls } from '../../../src/state/sharing/settings.ts';
 import { writtenAtHome } from './at-home.ts';
@@ -50,7 +50,7 @@ function refusalWithout(
   const { caller, method } = request;
   const off = needsAclOn(request, context);
   if (off !== undefined) return off;
-  if (caller.rights.allowsPlain('acl', access)) return undefined;
+  if (caller.permissions.allowsPlain('acl', access)) return undefined;
   const refusal = denied(caller, 'acl', access);
   return method === 'GET' ? { ...refusal, headers: unansweredHeaders } : refusal;
 }

@@ -33,7 +33,7 @@ import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
-import { needsAclWrite } from '../../acl/rights.ts';
+import { needsAclWrite } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 // Consul's first ACLs, from before 1.4: a token has a type and rules of its own, and its secret is its id. The Go client of

@@ -117,7 +117,12 @@ function authorizeRoute({ body, caller, query }: ApiRequest): RouteResult {
     const fields = new GoFields(item, 'ACLAuthorizationRequest');
     const [resource, segment, access] = ['Resource', 'Segment', 'Access'].map((name) => fields.string(name));
     if (fields.problem !== undefined) return undecodable(fields.problem);
-    const allowed = isAllowed(caller.rights, resource ?? '', segment ?? '', (access ?? '').toLowerCase());
+    const allowed = isAllowed(
+      caller.permissions,
+      resource ?? '',
+      segment ?? '',
+      (access ?? '').toLowerCase(),
+    );
     if (typeof allowed === 'string') return failure(400, allowed);
     answers.push({
       Resource: resource ?? '',
@@ -131,7 +136,7 @@ function authorizeRoute({ body, caller, query }: ApiRequest): RouteResult {
 
 /** The text is that of a question which makes no sense. */
 function isAllowed(
-  rights: ApiRequest['caller']['rights'],
+  permissions: ApiRequest['caller']['permissions'],
   resource: string,
   segment: string,
   access: string,
@@ -141,14 +146,16 @@ function isAllowed(
   if (named === undefined && plain === undefined && resource !== 'intention') {
     return `Invalid ACL resource requested: ${JSON.stringify(resource)}`;
   }
-  if (resource === 'key' && access === 'write-prefix') return rights.allowsKeyTree(segment);
+  if (resource === 'key' && access === 'write-prefix') return permissions.allowsKeyTree(segment);
   const level = levels.find((each): each is Exclude<Level, 'deny'> => each === access && each !== 'deny');
   if (level === undefined || (level === 'list' && resource !== 'key')) {
     return `Invalid access level for ${resource} resource: ${access}`;
   }
-  if (named !== undefined) return rights.allows(named, segment, level satisfies Access);
+  if (named !== undefined) return permissions.allows(named, segment, level satisfies Access);
   const simple = level === 'write' ? 'write' : 'read';
-  return plain === undefined ? rights.allowsIntentions(segment, simple) : rights.allowsPlain(plain, simple);
+  return plain === undefined
+    ? permissions.allowsIntentions(segment, simple)
+    : permissions.allowsPlain(plain, simple);
 }
 
 function templateJson(name: string, { description, isName, rules }: Template): JsonObject {

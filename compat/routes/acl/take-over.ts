@@ -12,7 +12,7 @@ import { changing, refusedWrite } from './common.ts';
 import { accessorOf, bindingRuleOf, itemsOf, methodFieldsOf, tokenNameOf } from '../../acl/decode-entries.ts';
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
-import { needsAclWrite } from '../../acl/rights.ts';
+import { needsAclWrite } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 /** Room for a thousand tokens with long descriptions. */

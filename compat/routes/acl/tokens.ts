@@ -33,7 +33,7 @@ import {
 import type { AclPort } from './acl-port.ts';
 import type { RouteContext } from '../context.ts';
 import { failedRead } from '../deferred-reply.ts';
-import { refusalOf } from '../../acl/rights.ts';
+import { refusalOf } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 const reservedIds = '00000000-0000-0000-0000-0000000000';
@@ -53,7 +53,7 @@ function listRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const wanted = query.get(by);
   const problem = by === 'policy' || by === 'role' ? uuidProblem(wanted) : undefined;
   if (problem !== undefined) return failedRead(500, `failed acl token lookup: index error: ${problem}`);
-  const mayChange = caller.rights.allowsPlain('acl', 'write');
+  const mayChange = caller.permissions.allowsPlain('acl', 'write');
   const key = `tokens:${mayChange}:${by}:${wanted}`;
   return tokenListing(request, key, (view, entry) => {
     const { value } = entry;
@@ -77,7 +77,7 @@ function readRoute(request: ApiRequest, context: RouteContext): RouteResult {
   if (id === '') return missingId;
   const problem = uuidProblem(id);
   if (problem !== undefined) return failedRead(500, `failed acl token lookup: index error: ${problem}`);
-  const mayChange = caller.rights.allowsPlain('acl', 'write');
+  const mayChange = caller.permissions.allowsPlain('acl', 'write');
   const isExpanded = request.query.has('expanded');
   return showing(request, context, {
     key: `token:${isExpanded}:${mayChange}:${canonicalSessionId(id)}`,
@@ -151,13 +151,13 @@ async function putRoute(request: ApiRequest, context: RouteContext, acl: AclPort
     return failure(400, 'Token Accessor ID in URL and payload do not match');
   }
   if (fields.string('Rules') !== '') fields.fail('json: unknown field "Rules"');
-  const order = orderOf(fields, id, context);
+  const command = commandOf(fields, id, context);
   if (fields.problem !== undefined) return failure(400, `Token decoding failed: ${fields.problem}`);
-  return order.ok ? store(request, context, acl, order.value) : failure(500, order.error);
+  return command.ok ? store(request, context, acl, command.value) : failure(500, command.error);
 }
 
 /** What a body asks for. `id` names the token to change; with '' a new token is made. */
-function orderOf(
+function commandOf(
   fields: GoFields,
   id: string,
   { fleetMs, newId, view }: RouteContext,
@@ -272,11 +272,11 @@ async function store(
   { query, isAbandoned }: Pick<ApiRequest, 'query' | 'isAbandoned'>,
   { view }: RouteContext,
   acl: AclPort,
-  order: AclTokenPut,
+  command: AclTokenPut,
 ): Promise<Reply> {
-  const refusal = await refusedWrite(acl, { ...order, isAbandoned });
+  const refusal = await refusedWrite(acl, { ...command, isAbandoned });
   if (refusal !== undefined) return refusal;
-  const made = getAcl(view, 'token', order.token.accessorId);
+  const made = getAcl(view, 'token', command.token.accessorId);
   if (made === undefined) return failure(500, 'the token was deleted at the same time');
   return json(tokenJson(view, made, true), query.has('pretty'));
 }

@@ -7,9 +7,9 @@ import { decodeJsonBody } from '../../wire/json-body.ts';
 import { failure, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { agentCheckRow, jsonReply, mapJson } from './json.ts';
 import { laterOutcome, ofThisAgent } from './common.ts';
-import { lacksForCheck, lacksForStoredCheck, ownTokenOf } from './rights.ts';
+import { lacksForCheck, lacksForStoredCheck, ownTokenOf } from './permissions.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { Visible } from '../../acl/rights.ts';
+import { Visible } from '../../acl/permissions.ts';
 import type { AgentHandler, AgentRoute } from '../route.ts';
 
 /** GET /v1/agent/checks */

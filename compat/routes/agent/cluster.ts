@@ -3,7 +3,7 @@ import { memberShape } from '../../filter/endpoint-shapes.ts';
 import { empty, failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { filterOf, isReply, laterOutcome } from './common.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { needsAgent, needsOperator, Visible } from '../../acl/rights.ts';
+import { needsAgent, needsOperator, Visible } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 
 /** A member as Consul shows it. The protocol numbers are those that Consul's servers have had since 0.8. */

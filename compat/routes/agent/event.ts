@@ -7,7 +7,7 @@ import { base64 } from '../../wire/kv-json.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { AgentRouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
-import { lacks, Visible } from '../../acl/rights.ts';
+import { lacks, Visible } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 
 /** PUT /v1/event/fire/:name — the body is the payload. */

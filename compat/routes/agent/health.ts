@@ -5,7 +5,7 @@ import { failure, type ApiRequest, type Reply, type RouteResult } from '../../wi
 import { agentServiceJson, clientCheckRow, jsonReply } from './json.ts';
 import { ofThisAgent } from './common.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { lacks } from '../../acl/rights.ts';
+import { lacks } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 
 type Aggregated = 'passing' | 'warning' | 'critical' | 'maintenance';

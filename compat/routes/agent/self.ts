@@ -6,7 +6,7 @@ import { consulVersion, nodeMeta } from '../../agent/own-catalog-entries.ts';
 import { json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { memberRow } from './cluster.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { needsAgent, needsOperator } from '../../acl/rights.ts';
+import { needsAgent, needsOperator } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 
 /** Typed clients decode it as a time. This is what a Consul shows that was built without a date. */

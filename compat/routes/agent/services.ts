@@ -6,9 +6,9 @@ import { parseReadOptions } from '../../wire/read-options.ts';
 import { contentHashOf } from './content-hash.ts';
 import { agentServiceJson, agentServiceRow, jsonReply, mapJson } from './json.ts';
 import { filterOf, isReply, laterOutcome, maintenanceSwitch, ofThisAgent } from './common.ts';
-import { lacksForRegistration, lacksForService, ownTokenOf } from './rights.ts';
+import { lacksForRegistration, lacksForService, ownTokenOf } from './permissions.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { lacks, Visible } from '../../acl/rights.ts';
+import { lacks, Visible } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { renderLogJson, renderLogText, type LogLevel } from '../../../src/kernel/log-line.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { needsAgent } from '../../acl/rights.ts';
+import { needsAgent } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 
 /** GET /v1/agent/metrics?format=prometheus */

@@ -4,7 +4,7 @@ import { needsAclOn } from '../acl/common.ts';
 import { aclBodies } from '../../acl/body-forms.ts';
 import { decodeAclBody } from '../../acl/decode-entries.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { needsAgent } from '../../acl/rights.ts';
+import { needsAgent } from '../../acl/permissions.ts';
 import type { AgentRoute } from '../route.ts';
 import { isUnrestricted } from '../../acl/access-control.ts';
 

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { Caller } from '../../acl/access-control.ts';
-import { covers, describeRights, type Authorizer } from '../../acl/authorizer.ts';
+import { covers, describePermissions, type Authorizer } from '../../acl/authorizer.ts';
 import { isAscii } from '../../acl/name-bytes.ts';
 
 type ReadRule = readonly [name: string, isPrefix: boolean, mayRead: boolean];
@@ -20,9 +20,9 @@ const known = new WeakMap<Authorizer, ReadRules | null>();
  * As `Caller.shares`, for responses that depend only on which nodes and services may be read. Policies that differ in anything
  * else share them. `service`: the response has only instances of this name, in any letter case.
  */
-export function audienceOf({ rights, accessorId }: Caller, service?: string): string {
-  let rules = known.get(rights);
-  if (rules === undefined) known.set(rights, (rules = readRules(rights)));
+export function audienceOf({ permissions, accessorId }: Caller, service?: string): string {
+  let rules = known.get(permissions);
+  if (rules === undefined) known.set(permissions, (rules = readRules(permissions)));
   if (rules === null) return 'all';
   // Only a caller with a token is told that something was hidden.
   const who = accessorId === '' ? 'anonymous' : 'token';
@@ -33,12 +33,15 @@ export function audienceOf({ rights, accessorId }: Caller, service?: string): st
   return `${who} ${rules.ofNodes} ${JSON.stringify(rules.services.filter(mayMatch))}`;
 }
 
-function readRules(rights: Authorizer): ReadRules | null {
-  const described = describeRights(rights);
-  if (described === null || (rights.allowsEvery('node', 'read') && rights.allowsEvery('service', 'read')))
+function readRules(permissions: Authorizer): ReadRules | null {
+  const described = describePermissions(permissions);
+  if (
+    described === null ||
+    (permissions.allowsEvery('node', 'read') && permissions.allowsEvery('service', 'read'))
+  )
     return null;
   const rulesOf = (resource: 'node' | 'service'): readonly ReadRule[] => {
-    if (rights.allowsEvery(resource, 'read')) return [['', true, true]];
+    if (permissions.allowsEvery(resource, 'read')) return [['', true, true]];
     const [exact, prefixes] = described.named.find(([each]) => each === resource)?.[1] ?? [[], []];
     return [
       ...exact.map(([name, level]): ReadRule => [name, false, covers(level, 'read')]),

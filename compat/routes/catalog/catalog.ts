@@ -48,7 +48,7 @@ import { finderOf, type Lookup } from './instances.ts';
 import { listedNodes } from './listed.ts';
 import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
-import { Visible } from '../../acl/rights.ts';
+import { Visible } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 const missingService = failure(400, 'Missing service name');

@@ -30,7 +30,7 @@ import { parseSelection } from './selection.ts';
 import { audienceOf } from './audience.ts';
 import type { RowFilter } from '../../filter/filter.ts';
 import type { RouteContext } from '../context.ts';
-import { Visible } from '../../acl/rights.ts';
+import { Visible } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 import { grouped, nodesByKey, scanChecks, type Scanned } from './whole-catalog.ts';
 import { allSessions } from '../../wire/read-scope.ts';

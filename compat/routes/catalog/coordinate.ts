@@ -25,7 +25,7 @@ import { decodeBody, undecodable } from './write.ts';
 import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
 import { noPathToDatacenter } from '../datacenter.ts';
-import { lacks, Visible } from '../../acl/rights.ts';
+import { lacks, Visible } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 /**

@@ -34,7 +34,7 @@ import {
 import { finderOf, type Lookup } from './instances.ts';
 import { audienceOf } from './audience.ts';
 import type { RouteContext } from '../context.ts';
-import { lacks, Visible } from '../../acl/rights.ts';
+import { lacks, Visible } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 import { listedChecks } from './listed.ts';
 

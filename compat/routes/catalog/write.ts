@@ -17,7 +17,7 @@ import { failure, json, type ApiRequest, type Reply, type RouteResult, type Writ
 import { decodeJsonBody } from '../../wire/json-body.ts';
 import { enterpriseRefusal } from '../../wire/read-options.ts';
 import { refusalReply } from '../../wire/refusal-reply.ts';
-import { deregisterRefusal, registerRefusal } from './rights.ts';
+import { deregisterRefusal, registerRefusal } from './permissions.ts';
 import type { RouteContext } from '../context.ts';
 import { noPathToDatacenter } from '../datacenter.ts';
 

@@ -11,7 +11,7 @@ import { goTimeMs } from '../../wire/go-time.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import type { RouteContext } from '../context.ts';
 import { sortedZones } from './zones.ts';
-import { lacks, needsOperator } from '../../acl/rights.ts';
+import { lacks, needsOperator } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 import { copyRows } from './sharing-port.ts';
 import { statusProblems } from './status-problems.ts';
@@ -87,13 +87,13 @@ function statusRoute({ query, caller }: ApiRequest, context: RouteContext): Rout
     Copies: copyRows(view, context.sharing),
     MassFailureHosts: context.lightAgents?.attachments.inMassFailure ?? 0,
     PlaintextHosts: (context.lightAgents?.attachments.violatingTls ?? []).map((node) =>
-      caller.rights.allows('node', node, 'read') ? node : '<hidden>',
+      caller.permissions.allows('node', node, 'read') ? node : '<hidden>',
     ),
     HostsLackingToken: (context.lightAgents?.lackingToken ?? []).map((node) =>
-      caller.rights.allows('node', node, 'read') ? node : '<hidden>',
+      caller.permissions.allows('node', node, 'read') ? node : '<hidden>',
     ),
     PolicyWarnings: (context.acl?.policyWarnings() ?? []).map(({ text, isInvalid }) => ({
-      Text: caller.rights.allowsPlain('acl', 'read')
+      Text: caller.permissions.allowsPlain('acl', 'read')
         ? text
         : 'a policy may not mean what it says: ask with acl:read to see which',
       Invalid: isInvalid,

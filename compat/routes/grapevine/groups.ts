@@ -2,7 +2,7 @@ import { groupRow } from '../../fleet/fleet-json.ts';
 import { failure, json, type ApiRequest, type RouteResult } from '../../wire/http.ts';
 import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { needsOperator } from '../../acl/rights.ts';
+import { needsOperator } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 /** GET /v1/grapevine/groups — all groups with their servers and leaders, sorted by name. */

@@ -4,7 +4,7 @@ import { allChecksOfNode, IndexMax, instancesOf, withChecks } from '../../../src
 import { authorityOf } from '../../../src/state/migration/phases.ts';
 import { phaseRules } from '../../../src/state/migration/rules.ts';
 import type { Row, Snapshot } from '../../../src/state/store.ts';
-import { denied, lacks, needsOperator, needsRule, withoutDefault, Visible } from '../../acl/rights.ts';
+import { denied, lacks, needsOperator, needsRule, withoutDefault, Visible } from '../../acl/permissions.ts';
 import type {
   CheckHistoryBody,
   KeyHistoryBody,
@@ -91,7 +91,7 @@ const purgeRoute = withIncidents(async (request, port, context) => {
   const { rest: prefix, query, caller } = request;
   const refusal = needsRule(needsOperator)(request, context);
   if (refusal !== undefined) return refusal;
-  if (!caller.rights.allowsKeyTree(prefix)) return denied(caller, 'key', 'write', prefix);
+  if (!caller.permissions.allowsKeyTree(prefix)) return denied(caller, 'key', 'write', prefix);
   if (!query.has('recurse')) return failure(400, 'A purge covers all keys with this prefix: add ?recurse');
   const { replies, missed, left } = await port.purge(prefix);
   const body: PurgeBody = { Servers: [...replies.keys()].toSorted(), Left: left };
@@ -202,7 +202,7 @@ async function descriptionsOf(
   port: IncidentPort,
 ): Promise<ReadonlyMap<string, { readonly Description: string }>> {
   const described = new Map<string, { Description: string }>();
-  if (!caller.rights.allowsPlain('acl', 'read')) return described;
+  if (!caller.permissions.allowsPlain('acl', 'read')) return described;
   const ids = [...new Set(tokens)].filter((id) => /^[\da-f-]{36}$/i.test(id)).slice(0, describedMax);
   await Promise.all(
     ids.map(async (id) => {

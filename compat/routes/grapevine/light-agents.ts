@@ -1,5 +1,5 @@
 import { decodeAttach, decodeHeartbeat, decodeLeave } from '../../light/decode-requests.ts';
-import { hostRights } from '../../light/host-rights.ts';
+import { hostPermissions } from '../../light/host-permissions.ts';
 import type { LightAgentsPort } from '../../light/light-agents-port.ts';
 import { agentsPath, protocolBytesMax, type Answer } from '../../light/protocol.ts';
 import { failure, jsonType, type ApiRequest, type Reply, type RouteResult } from '../../wire/http.ts';
@@ -74,7 +74,8 @@ const names = withAgents(({ query, caller }, { searchNames }) => {
 });
 
 /** Lets an agent check its clients' tokens without `acl:read`. */
-const rights: Handler = (request, context) => plainJson(hostRights(request.caller, context.fleetMs()));
+const permissions: Handler = (request, context) =>
+  plainJson(hostPermissions(request.caller, context.fleetMs()));
 
 /** Tokens are in the bodies. */
 const protocol = {
@@ -116,7 +117,7 @@ export const lightAgentRoutes: readonly Route[] = [
   },
   {
     path: `${agentsPath}rights`,
-    methods: { GET: rights },
+    methods: { GET: permissions },
     common: 'none',
     state: 'differs',
     note: `${own}the permissions of the request's own token at an agent, with names as digests.`,

@@ -14,7 +14,7 @@ import type {
   MigrationCommand,
   MigrationQuestion,
 } from './migration-port.ts';
-import { lacks, needsAclWrite, needsOperator, type Guard } from '../../acl/rights.ts';
+import { lacks, needsAclWrite, needsOperator, type Guard } from '../../acl/permissions.ts';
 import type { Handler, Route } from '../route.ts';
 
 const commandBytesMax = 64 * 1024 * 1024;

@@ -26,8 +26,8 @@ import {
   type MirrorKindName,
 } from './mirror-decode.ts';
 import { rowDigest, type MirrorDigest } from './mirror-digest.ts';
-import { lacksForRecords, liveMigrationRefusal } from './mirror-rights.ts';
-import { denied, needsOperator, readsEverything } from '../../acl/rights.ts';
+import { lacksForRecords, liveMigrationRefusal } from './mirror-permissions.ts';
+import { denied, needsOperator, readsEverything } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 // Grapevine's own endpoints for `grapevine migrate`: read what is stored at this gateway, and apply batches of what Consul
@@ -54,7 +54,7 @@ function stateRoute({ query, caller }: ApiRequest, context: RouteContext): Route
     // A cursor names keys and services. Without one a copy starts from the beginning, which is always safe.
     Cursors: readsEverything(caller) ? state.cursors : {},
     GatewayNode: gateway.nodeName,
-    GatewayNodes: gatewayNodes(context).filter((name) => caller.rights.allows('node', name, 'read')),
+    GatewayNodes: gatewayNodes(context).filter((name) => caller.permissions.allows('node', name, 'read')),
     Datacenter: gateway.datacenter,
     OtherSources: otherSources,
   };
@@ -90,14 +90,17 @@ function heldRoute(
 }
 
 /** Entries of the catalog are named by node and id, from which the service does not follow: they require permission on all services. */
-function mayRead({ rights }: Caller, view: RowView, kind: MirrorKindName, key: string): boolean {
-  if (kind === 'kv') return rights.allows('key', key, 'read');
-  if (kind === 'node') return rights.allows('node', key, 'read');
+function mayRead({ permissions }: Caller, view: RowView, kind: MirrorKindName, key: string): boolean {
+  if (kind === 'kv') return permissions.allows('key', key, 'read');
+  if (kind === 'node') return permissions.allows('node', key, 'read');
   // Names of nodes and IDs may both have slashes, so several nodes may fit a key.
   const nodes = [...key.matchAll(/\//g)]
     .map(({ index }) => key.slice(0, index))
     .filter((node, at) => at === 0 || view.get(Kind.node, catalogKey(node)) !== undefined);
-  return nodes.every((node) => rights.allows('node', node, 'read')) && rights.allowsEvery('service', 'read');
+  return (
+    nodes.every((node) => permissions.allows('node', node, 'read')) &&
+    permissions.allowsEvery('service', 'read')
+  );
 }
 
 function lacksOnPage(caller: Caller, kind: MirrorKindName): Reply {

@@ -20,7 +20,7 @@ import { refusalReply } from '../../wire/refusal-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
-import { denied, lacks, needsOperator, refusalOf } from '../../acl/rights.ts';
+import { denied, lacks, needsOperator, refusalOf } from '../../acl/permissions.ts';
 import type { Handler, Route } from '../route.ts';
 import { copyRows, type CopyRow, type SharingPort } from './sharing-port.ts';
 import { GoFields } from '../../wire/go-json.ts';
@@ -95,7 +95,7 @@ const shareRoute: Work = async (fields, { caller }, context, sharing) => {
   const refusal =
     bodyRefusal(fields, [...keys, ...services], acl) ??
     // Every service has its instances read, so only who could grant that may share all of them.
-    lacksRights(caller, keys, acl || services.includes(allServices)) ??
+    lacksPermissions(caller, keys, acl || services.includes(allServices)) ??
     services
       .map((name) => (name === allServices ? undefined : lacks(caller, 'service', 'write', name)))
       .find(Boolean) ??
@@ -241,9 +241,13 @@ function bodyRefusal(fields: GoFields, names: readonly string[], hasMore: boolea
     : undefined;
 }
 
-function lacksRights(caller: Caller, keys: readonly string[], needsAclWrite: boolean): Reply | undefined {
-  if (needsAclWrite && !caller.rights.allowsPlain('acl', 'write')) return denied(caller, 'acl', 'write');
-  const prefix = keys.find((each) => !caller.rights.allowsKeyTree(each));
+function lacksPermissions(
+  caller: Caller,
+  keys: readonly string[],
+  needsAclWrite: boolean,
+): Reply | undefined {
+  if (needsAclWrite && !caller.permissions.allowsPlain('acl', 'write')) return denied(caller, 'acl', 'write');
+  const prefix = keys.find((each) => !caller.permissions.allowsKeyTree(each));
   return prefix === undefined ? undefined : denied(caller, 'key', 'write', prefix);
 }
 
@@ -255,7 +259,7 @@ async function followerRefusal(
   { home, keys, acl }: { readonly home: string; readonly keys: readonly string[]; readonly acl: boolean },
 ): Promise<Reply | undefined> {
   const { caller } = request;
-  const refusal = refusalOf(caller) ?? needsOperator(request, context) ?? lacksRights(caller, keys, acl);
+  const refusal = refusalOf(caller) ?? needsOperator(request, context) ?? lacksPermissions(caller, keys, acl);
   const isUnclaimed =
     context.acl?.isOn === true && context.acl.isComplete && !getAcl(context.view, 'bootstrap', '');
   if (refusal === undefined || !isUnclaimed || !acl || keys.length > 0) return refusal;

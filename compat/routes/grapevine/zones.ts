@@ -17,7 +17,7 @@ import { zoneName } from './status-problems.ts';
 import type { ReadScope } from '../../wire/read-scope.ts';
 import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { denied, lacks, needsOperator } from '../../acl/rights.ts';
+import { denied, lacks, needsOperator } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 
 /** GET /v1/grapevine/zones — all zones with their owners, sorted by prefix. `?confirm=PREFIX` asks that zone's owner for `Ready`. */
@@ -191,14 +191,14 @@ function lacksForRow(caller: Caller, { kind, key }: Named, access: 'read' | 'wri
   if (kind === Kind.kv) return lacks(caller, 'key', access, key);
   // Prepared queries hold tokens.
   if (kind === Kind.acl || kind === Kind.preparedQuery)
-    return caller.rights.allowsPlain('acl', 'write') ? undefined : denied(caller, 'acl', 'write');
+    return caller.permissions.allowsPlain('acl', 'write') ? undefined : denied(caller, 'acl', 'write');
   const isOfServices = isCatalog(kind) || kind === Kind.copiedService;
   const resources = isOfServices
     ? (['node', 'service'] as const)
     : kind === Kind.session
       ? (['session'] as const)
       : [];
-  const lacking = resources.find((resource) => !caller.rights.allowsEvery(resource, access));
+  const lacking = resources.find((resource) => !caller.permissions.allowsEvery(resource, access));
   return lacking && denied(caller, lacking, access, '');
 }
 

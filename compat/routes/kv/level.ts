@@ -7,7 +7,7 @@ import { renderJsonString } from '../../wire/go-json.ts';
 import { arrayPart } from '../../wire/list-body.ts';
 import type { ListPages } from './list-pages.ts';
 import type { ItemLimit } from './list-window.ts';
-import { Visible } from '../../acl/rights.ts';
+import { Visible } from '../../acl/permissions.ts';
 
 /** Keys read at once: many where there are names to list, few where each name has many keys below it. */
 const [keysMin, keysMax] = [2, 1000];
@@ -78,7 +78,7 @@ export class LevelPages implements ListPages {
     const pays = this.#keysAtOnce === keysMin ? names <= 1 : rows.length >= skipCost * names;
     const isBelow = name !== undefined && last.length > name.length && this.#nameOf(last) === name;
     // Where a key may be hidden, the response has to say so.
-    if (!pays || !isBelow || !this.#query.caller.rights.allowsKeyTree(name)) {
+    if (!pays || !isBelow || !this.#query.caller.permissions.allowsKeyTree(name)) {
       this.#keysAtOnce = Math.min(4 * this.#keysAtOnce, keysMax);
       return false;
     }

@@ -3,7 +3,7 @@ import type { Caller } from '../../acl/access-control.ts';
 import type { Gap, Page } from '../../wire/list-pages.ts';
 import { arrayPart } from '../../wire/list-body.ts';
 import type { ItemLimit } from './list-window.ts';
-import { Visible } from '../../acl/rights.ts';
+import { Visible } from '../../acl/permissions.ts';
 import { unpooled } from '../../wire/unpooled.ts';
 
 /** The pages of a list in order. */

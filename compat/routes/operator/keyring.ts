@@ -8,7 +8,7 @@ import { empty, failure, json, type ApiRequest, type Reply, type RouteResult } f
 import { deferredReply } from '../deferred-reply.ts';
 import { decodeBody } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
-import { needs, needsRule, withoutDefault } from '../../acl/rights.ts';
+import { needs, needsRule, withoutDefault } from '../../acl/permissions.ts';
 import type { Handler, Route } from '../route.ts';
 
 /** Highest relay factor that Serf allows. */
@@ -190,9 +190,9 @@ export const keyringRoutes: readonly Route[] = [
 
 /** Consul hides the secrets of tokens from a token that may only read ACLs, such as one with `builtin/global-read-only`. */
 function readerRefusal({ caller }: ApiRequest): Reply | undefined {
-  const { rights } = withoutDefault(caller);
-  const mayWrite = rights.allowsPlain('acl', 'write') || rights.allowsPlain('keyring', 'write');
-  if (mayWrite || !rights.allowsPlain('acl', 'read')) return undefined;
+  const { permissions } = withoutDefault(caller);
+  const mayWrite = permissions.allowsPlain('acl', 'write') || permissions.allowsPlain('keyring', 'write');
+  if (mayWrite || !permissions.allowsPlain('acl', 'read')) return undefined;
   return failure(
     403,
     "Permission denied: the gateways' gossip key opens the secrets of all tokens, which this token may not see. Use a management token",

@@ -15,7 +15,7 @@ import { queryMetaFields } from '../../wire/query-meta.ts';
 import { eachLive, readInSteps } from '../../wire/stepped-answer.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
-import { needsOperator } from '../../acl/rights.ts';
+import { needsOperator } from '../../acl/permissions.ts';
 import type { Handler, Route } from '../route.ts';
 import { wholeCatalog } from '../../wire/read-scope.ts';
 

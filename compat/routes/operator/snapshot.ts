@@ -4,7 +4,7 @@ import { backendHeader } from '../../wire/query-meta.ts';
 import { deferredReply } from '../deferred-reply.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
-import { needsAclWrite } from '../../acl/rights.ts';
+import { needsAclWrite } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 import { allKeys } from '../../wire/read-scope.ts';
 import { freshnessHeaders } from '../../wire/freshness.ts';

@@ -9,8 +9,8 @@ import { askingNode } from '../asking-node.ts';
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { deferredReply } from '../deferred-reply.ts';
-import { isListed, shownTo } from './rights.ts';
-import { Visible } from '../../acl/rights.ts';
+import { isListed, shownTo } from './permissions.ts';
+import { Visible } from '../../acl/permissions.ts';
 import { freshnessHeaders, type Fresh } from '../../wire/freshness.ts';
 
 const notFound = refusedRead(404, 'Query not found');

@@ -18,8 +18,8 @@ import { decodeBody, undecodable } from '../catalog/write.ts';
 import type { RouteContext } from '../context.ts';
 import { deferredReply, failedRead } from '../deferred-reply.ts';
 import { executeRoute, explainRoute } from './execute.ts';
-import { isListed, queryRefusal, shownTo } from './rights.ts';
-import { Visible } from '../../acl/rights.ts';
+import { isListed, queryRefusal, shownTo } from './permissions.ts';
+import { Visible } from '../../acl/permissions.ts';
 import type { Handler, Route } from '../route.ts';
 import { wholeCatalog } from '../../wire/read-scope.ts';
 

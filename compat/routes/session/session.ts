@@ -18,13 +18,13 @@ import { eachLive, enclosed, readInSteps, type JsonSteps } from '../../wire/step
 import type { RouteContext } from '../context.ts';
 import { isOtherDatacenter, noPathToDatacenter } from '../datacenter.ts';
 import { askingNode } from '../asking-node.ts';
-import { lacks, Visible } from '../../acl/rights.ts';
+import { lacks, Visible } from '../../acl/permissions.ts';
 import type { Route } from '../route.ts';
 import { decodeSession, sessionTtlMs } from './decode.ts';
 import { onceFound } from './once-found.ts';
 
 /** The node against which permissions on a session are checked. For a session that came from Consul, it is its node at Consul. */
-function nodeOfRights(row: ScannedRow): string {
+function nodeOfPermissions(row: ScannedRow): string {
   const { sourceNode, node } = sessionValue(row);
   return sourceNode ?? node;
 }
@@ -58,7 +58,7 @@ function destroyRoute({ rest: id, query, caller }: ApiRequest, { view }: RouteCo
   if (id === '') return missingSession;
   if (!isSessionId(id)) return deferredReply(json(true, query.has('pretty')));
   const existing = getSession(view, canonicalSessionId(id));
-  const refusal = existing && lacks(caller, 'session', 'write', nodeOfRights(existing));
+  const refusal = existing && lacks(caller, 'session', 'write', nodeOfPermissions(existing));
   if (refusal !== undefined) return refusal;
   return {
     kind: 'write',
@@ -78,7 +78,7 @@ function renewRoute(request: ApiRequest, context: RouteContext): RouteResult {
   const row = isSessionId(id) ? getSession(context.view, id) : undefined;
   const gone = failure(404, `Session id '${id}' not found`);
   if (row === undefined) return deferredReply(gone);
-  const refusal = lacks(request.caller, 'session', 'write', nodeOfRights(row));
+  const refusal = lacks(request.caller, 'session', 'write', nodeOfPermissions(row));
   if (refusal !== undefined) return refusal;
   const done: Reply = {
     kind: 'reply',
@@ -149,7 +149,7 @@ function read(
 
 function renderSeen(rows: Iterable<ScannedRow>, visible: Visible): JsonSteps {
   const seen = eachLive(rows, (row) =>
-    visible.sees('session', nodeOfRights(row)) ? renderSession(row) : undefined,
+    visible.sees('session', nodeOfPermissions(row)) ? renderSession(row) : undefined,
   );
   return enclosed('[]', seen);
 }

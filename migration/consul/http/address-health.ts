@@ -164,11 +164,11 @@ export class AddressHealth {
       if (ticks >= probeTicks * this.#patienceFactor) late.abort();
     }, probeMsMax / probeTicks);
     const signal = AbortSignal.any([this.#stopping.signal, late.signal]);
-    const isThere = await this.#options.probe(at, signal).catch(() => false);
+    const responds = await this.#options.probe(at, signal).catch(() => false);
     clearInterval(timer);
     address.isProbed = false;
     if (this.#stopping.signal.aborted) return;
-    if (isThere) this.heard(at);
+    if (responds) this.heard(at);
     else if (address.isInTrouble) this.#probeLater(at);
     // Another request may have been answered meanwhile.
     else if (address.heardMs < startedMs) {

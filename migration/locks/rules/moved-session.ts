@@ -53,14 +53,14 @@ export function movedSession(
   const isOnServer = node !== undefined && servers.includes(nodeValue(node).id);
   const nodeChecks = atSource.nodeChecks.filter((id) => !isOnServer || id !== 'serfHealth');
   const checks = [...nodeChecks, ...serviceChecks];
-  const isNodeHere = ownsCatalog && node !== undefined;
+  const isNodeAtGateways = ownsCatalog && node !== undefined;
   if (checks.length === 0) {
     return {
       writer: copier,
-      session: { ...session(isNodeHere && !isOnServer ? sourceNode : copier, []), sourceNode },
+      session: { ...session(isNodeAtGateways && !isOnServer ? sourceNode : copier, []), sourceNode },
     };
   }
-  const hasChecks = isNodeHere && checks.every((id) => findCheck(view, sourceNode, id) !== undefined);
+  const hasChecks = isNodeAtGateways && checks.every((id) => findCheck(view, sourceNode, id) !== undefined);
   return hasChecks ? { writer: copier, session: session(sourceNode, nodeChecks) } : undefined;
 }
 

@@ -76,7 +76,10 @@ export function openFleetUsage(
     );
     return shown(context, caller, form !== 'redacted', {
       ...summary,
-      hosts: hostsByReason(hosts, (node) => form === 'full' && caller.rights.allows('node', node, 'read')),
+      hosts: hostsByReason(
+        hosts,
+        (node) => form === 'full' && caller.permissions.allows('node', node, 'read'),
+      ),
       clients: form === 'full' ? summary.clients : [],
       remote: form === 'full' ? summary.remote : undefined,
       isComplete: summary.isComplete && notes.length === 0,
@@ -111,7 +114,7 @@ async function shown(
 ): Promise<UsageSummary> {
   let isHiding = false;
   const sees = (prefix: string): boolean => {
-    const isAllowed = prefix === '' || caller.rights.allows('key', prefix, 'read');
+    const isAllowed = prefix === '' || caller.permissions.allows('key', prefix, 'read');
     isHiding ||= !isAllowed;
     return isAllowed;
   };

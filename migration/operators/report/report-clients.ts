@@ -1,4 +1,4 @@
-import { readsCatalog } from '../../../compat/acl/rights.ts';
+import { readsCatalog } from '../../../compat/acl/permissions.ts';
 import { z } from 'zod';
 import type { Caller } from '../../../compat/acl/access-control.ts';
 import type { Report } from '../../report/model.ts';
@@ -12,7 +12,7 @@ const waitMs = 2_000;
 
 /** Whether a caller may see the name of a key. Names of catalog entries do not tell their service, so they need every permission. */
 export function mayRead(caller: Caller, of: string, name: string): boolean {
-  return of === 'kv' ? caller.rights.allows('key', name, 'read') : readsCatalog(caller);
+  return of === 'kv' ? caller.permissions.allows('key', name, 'read') : readsCatalog(caller);
 }
 
 /** The descriptions of tokens by accessor id, for a caller with `acl:read`. Descriptions that Consul does not give in time are left out. */
@@ -22,7 +22,7 @@ export async function tokenDescriptions(
   accessors: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
   const descriptions = new Map<string, string>();
-  if (consul === undefined || !caller.rights.allowsPlain('acl', 'read')) return descriptions;
+  if (consul === undefined || !caller.permissions.allowsPlain('acl', 'read')) return descriptions;
   const asked = {
     method: 'GET',
     signal: AbortSignal.timeout(waitMs),

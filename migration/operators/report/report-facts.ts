@@ -85,7 +85,7 @@ export function openReportFacts(
     const startMs = parts.windowStartMs(prefix);
     const before = parts.refusedBefore(startMs);
     const refused = Object.entries(parts.requests.interceptor.unsupported.counts);
-    const lags = copier.isHere ? lagsBelow(prefix, startMs) : [];
+    const lags = copier.isThisGateway ? lagsBelow(prefix, startMs) : [];
     const bypass = parts.bypass.bypass(prefix, startMs);
     const quarantined = contestedBelow(prefix);
     return {
@@ -96,9 +96,9 @@ export function openReportFacts(
       lagCause: lags.toSorted((a, b) => b.p99Ms - a.p99Ms)[0]?.cause ?? null,
       lastBypassMs: bypass.some[0]?.atMs ?? null,
       evidenceMs: parts.runningEvidenceMs() ?? null,
-      heldLocks: copier.isHere ? locksBelow(context.gateway.view, prefix).length : null,
-      keys: copier.isHere ? keysBelow(prefix) : null,
-      copyTroubles: copier.isHere ? copyTroubles(prefix) : null,
+      heldLocks: copier.isThisGateway ? locksBelow(context.gateway.view, prefix).length : null,
+      keys: copier.isThisGateway ? keysBelow(prefix) : null,
+      copyTroubles: copier.isThisGateway ? copyTroubles(prefix) : null,
       ...reportFactsFlags,
       usedEndpoints: Object.fromEntries(refused.map(([path, count]) => [path, count - (before[path] ?? 0)])),
       quarantined,

@@ -35,7 +35,7 @@ export async function withSubjectsOf(
   const isAnyMissed = parts.some((part) => part.subjects?.rows.some(isMissedService));
   let isRevealed = false;
   const mayRead: Naming['mayRead'] = (resource, name) => {
-    const isNamed = reveals && caller.rights.allows(resource, name, 'read');
+    const isNamed = reveals && caller.permissions.allows(resource, name, 'read');
     isRevealed ||= isNamed;
     return isNamed;
   };

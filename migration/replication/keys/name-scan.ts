@@ -4,7 +4,7 @@ import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { mergeNames } from '../../consul/read/plan-leaves.ts';
 import { hasTrueName } from '../../consul/rules/key-rules.ts';
-import { namesHere } from '../../ports/names-here.ts';
+import { localKeyNames } from '../../ports/local-keys.ts';
 import type { PartSet } from '../follow/part-set.ts';
 import { provenIndex, type Look, type LookOptions, type Part } from '../follow/part.ts';
 import { digestNames, LeafPart, type LeafHost } from './leaf-part.ts';
@@ -82,7 +82,10 @@ export class NameScan implements Part {
     this.isFiltered = list.kind === 'keys' && list.meta.filtered;
     const atConsul = list.kind === 'keys' ? list.names : await namesAtConsul(deps, rule.prefix);
     const isThorough = this.#isThorough;
-    const all = await mergeNames([atConsul, isThorough ? await namesHere(gateway.view, rule.prefix) : []]);
+    const all = await mergeNames([
+      atConsul,
+      isThorough ? await localKeyNames(gateway.view, rule.prefix) : [],
+    ]);
     const own = await scheduler.run(
       task,
       filterEach(all, (name) => this.#host.owns(name)),

@@ -303,7 +303,7 @@ export function openBypass(context: PartContext, { own, isOpen, ...options }: By
       if (write.dueMs <= nowMs) due.push(write);
     }
     if (due.length > 0 && !signal.aborted) await explain(due);
-    if (copier.isHere) adopt();
+    if (copier.isThisGateway) adopt();
     await store();
     return graceMs / 4;
   };

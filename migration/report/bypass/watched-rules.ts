@@ -57,7 +57,7 @@ export class WatchedRules {
   #update(): void {
     const { phases, copier } = this.#context;
     const { timeline } = phases.source ?? {};
-    const isActive = copier.isHere && phases.known;
+    const isActive = copier.isThisGateway && phases.known;
     const rules = new Map(
       phases.rules.filter((rule) => isActive && isDualAtSource(rule)).map((rule) => [nameOf(rule), rule]),
     );

@@ -17,7 +17,7 @@ const statusForm = z.object({
   gateways: z.array(z.object({ name: z.string() })),
 });
 const statusBytesMax = 64 * 1024 * 1024;
-const readHere: ReadonlySet<string> = new Set(['local-reads', 'cutover', 'final']);
+const phasesReadAtGateways: ReadonlySet<string> = new Set(['local-reads', 'cutover', 'final']);
 
 export interface OwnCopy {
   /** Reads what the gateway itself has stored. */
@@ -58,7 +58,7 @@ export async function ownCopyOf(
     ...(kv ? prefixes.flatMap(rulesOf) : []),
     ...rules.filter(({ kind }) => catalog && kind === 'catalog'),
   ];
-  const forwarded = compared.find(({ phase }) => !readHere.has(phase));
+  const forwarded = compared.find(({ phase }) => !phasesReadAtGateways.has(phase));
   if (forwarded !== undefined) {
     const what = forwarded.kind === 'kv' ? `keys below ${JSON.stringify(forwarded.prefix)}` : 'the catalog';
     throw new ConnectionError(

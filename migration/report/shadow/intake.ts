@@ -278,12 +278,12 @@ export class Intake {
   ): Steps<NormalizedAnswer | undefined> {
     const { gatewayVersions, gatewayNodes } = this.#options;
     const { answeredBy, status, contentType } = read;
-    const versionHere = (key: string, shown: number): number | undefined =>
+    const gatewayVersion = (key: string, shown: number): number | undefined =>
       gatewayVersions.behindIndex(key, shown);
     return normalizeAnswer(
       question,
       { status, index: indexOf(read), body, contentType },
-      { gatewayNodes: gatewayNodes(), ...(answeredBy === 'here' ? { versionHere } : {}) },
+      { gatewayNodes: gatewayNodes(), ...(answeredBy === 'here' ? { gatewayVersion } : {}) },
     );
   }
 

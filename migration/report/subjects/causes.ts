@@ -83,14 +83,14 @@ export class Causes {
     // A single key is refused, not filtered.
     if (kind === 'kv-read' && !listParameter.test(url)) return false;
     if (head?.isFiltered === false && caller.accessorId !== '') return false;
-    const { rights } = caller;
-    if (seesAll(rights, kind, service) || (kind === 'dns' && service === undefined)) return false;
+    const { permissions } = caller;
+    if (seesAll(permissions, kind, service) || (kind === 'dns' && service === undefined)) return false;
     // A prepared query may have a token of its own.
     const found = kind === 'query' ? undefined : this.#found(asker);
     if (found === undefined) return undefined;
-    if (key !== undefined) return found.names.some((name) => !rights.allows('key', name, 'read'));
-    const seesService = rights.allows('service', found.service ?? '', 'read');
-    return found.names.some((node) => !seesService || !rights.allows('node', node, 'read'));
+    if (key !== undefined) return found.names.some((name) => !permissions.allows('key', name, 'read'));
+    const seesService = permissions.allows('service', found.service ?? '', 'read');
+    return found.names.some((node) => !seesService || !permissions.allows('node', node, 'read'));
   }
 
   #isSpinning({ blocked, head, host, token, url }: Asker): boolean {
@@ -134,12 +134,12 @@ export class Causes {
   }
 }
 
-function seesAll(rights: Authorizer, kind: string, service: string | undefined): boolean {
-  if (kind === 'kv-read') return rights.allowsEvery('key', 'read');
-  if (!rights.allowsEvery('node', 'read')) return false;
+function seesAll(permissions: Authorizer, kind: string, service: string | undefined): boolean {
+  if (kind === 'kv-read') return permissions.allowsEvery('key', 'read');
+  if (!permissions.allowsEvery('node', 'read')) return false;
   return service === undefined
-    ? rights.allowsEvery('service', 'read')
-    : rights.allows('service', unescape(service), 'read');
+    ? permissions.allowsEvery('service', 'read')
+    : permissions.allows('service', unescape(service), 'read');
 }
 
 function nameOf({ key, service }: Asker): string | undefined {

@@ -221,7 +221,7 @@ export class SubjectCounter {
       const isOutdated =
         outcome === '403' &&
         key !== undefined &&
-        caller.rights.allows('key', key, method === 'GET' ? 'read' : 'write');
+        caller.permissions.allows('key', key, method === 'GET' ? 'read' : 'write');
       token.rights = !isOutdated && (isFirst || token.rights === caller.shares) ? caller.shares : null;
       token.name = caller.accessorId;
       token.endsMs ??= caller.expiresMs ?? null;
@@ -241,13 +241,13 @@ export class SubjectCounter {
     const known = seen.get(short);
     if (known !== undefined) return known;
     const text = copyOf(short);
-    const isHere = type === 'host' && isOwnMachine(text);
+    const isThisMachine = type === 'host' && isOwnMachine(text);
     const name =
       type === 'token'
         ? text === ''
           ? 'anonymous'
           : ''
-        : isHere
+        : isThisMachine
           ? this.#gateway.nodeName
           : nameOf(type, text);
     // Case does not matter to the catalog. It does to permissions, so the name keeps it.

@@ -47,7 +47,7 @@ const nodeTopic = topic.node('');
 
 export interface ExportOptions {
   /** Whether a row of the catalog was written at the gateways, and is not a copy of Consul's entry. */
-  readonly isDecidedHere: (row: Row) => boolean;
+  readonly isOwnedByGateways: (row: Row) => boolean;
 }
 
 export interface CatalogReverseReplication extends MigrationPart {
@@ -147,7 +147,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
       gateway.onCommit((touched) => {
         if (!exportedTopics.some((each) => touched.has(each))) return;
         // A gateway that becomes the copier starts with all nodes.
-        if (!copier.isHere) return;
+        if (!copier.isThisGateway) return;
         const isCutOver = phases.catalog?.phase === 'cutover';
         if (isCutOver && touched.has(topic.preparedQueries)) changed();
         const members = new Set(gateway.gateways().map(({ nodeName }) => nodeName.toLowerCase()));
@@ -182,7 +182,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
 
   state(): ExportState | undefined {
     const { copier, gateway } = this.#context;
-    if (!copier.isHere) return undefined;
+    if (!copier.isThisGateway) return undefined;
     const sinceMs = this.#sendingMs ?? this.#behindMs;
     const lagMs = sinceMs === undefined ? 0 : gateway.clock.monoMs() - sinceMs;
     const pending =
@@ -209,7 +209,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
 
   async drained(waitMs: number, isCompared = false): Promise<boolean> {
     const { gateway, copier } = this.#context;
-    const isExporting = (): boolean => copier.isHere && !this.#stopped;
+    const isExporting = (): boolean => copier.isThisGateway && !this.#stopped;
     // A round that is under way may have read the catalog before this call, so only the next round counts.
     const awaited = { round: this.#rounds + 1 };
     this.#entries.refusals.tryAgain();
@@ -274,7 +274,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   async #round(): Promise<void> {
     const { copier, phases } = this.#context;
     const phase = phases.catalog?.phase;
-    if (!copier.isHere || phase === 'final') {
+    if (!copier.isThisGateway || phase === 'final') {
       this.#forget();
       this.#behindMs = undefined;
       return;
@@ -324,7 +324,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   /** `phase`: undefined while the catalog has no rule. Light agents are exported even then, or a swap would lose the host. */
   async #reconcile(phase: Phase | undefined): Promise<void> {
     const { gateway, identity, consul } = this.#context;
-    const isChanged = phase === 'cutover' ? this.#options.isDecidedHere : undefined;
+    const isChanged = phase === 'cutover' ? this.#options.isOwnedByGateways : undefined;
     // The write pause of a rollback is no time for the regular comparison.
     const isDue =
       this.#comparesAll ||
@@ -336,7 +336,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
     }
     if (isShort) return this.#nodes.round(isChanged);
     this.#onlyNodes = true;
-    const named = await this.#gatewayNodesThere();
+    const named = await this.#gatewayNodesAtConsul();
     const isThere = new Set(named.map((name) => name.toLowerCase()));
     if (isDue) {
       this.#queries.verify();
@@ -389,7 +389,7 @@ class LiveCatalogReverseReplication implements CatalogReverseReplication {
   }
 
   /** The nodes at Consul that gateways have registered, including those of gateways that are gone. */
-  async #gatewayNodesThere(): Promise<readonly string[]> {
+  async #gatewayNodesAtConsul(): Promise<readonly string[]> {
     const answer = await this.#context.consul.ask({
       method: 'GET',
       path: '/v1/catalog/nodes?consistent&node-meta=external-node:true',

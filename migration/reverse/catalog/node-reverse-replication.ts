@@ -1,7 +1,7 @@
 import { scheduler } from '../../../src/runtime/scheduler.ts';
 import type { ReadView, Row } from '../../../src/state/store.ts';
 import { nameAtConsul } from '../../consul/rules/gateway-nodes.ts';
-import { lightAgentNames } from '../../ports/names-here.ts';
+import { lightAgentNames } from '../../ports/local-keys.ts';
 import { someAtOnce } from '../../ports/some-at-once.ts';
 import { changedNode, changedNodeNames, lightAgentNode, type WantedNode } from '../rules/wanted-nodes.ts';
 import type { SourceEntries } from './source-entries.ts';

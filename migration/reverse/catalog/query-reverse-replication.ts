@@ -17,7 +17,7 @@ export class QueryReverseReplication {
   /** The index of the table when Consul had all of it. */
   #told = -1;
   /** Consul chooses the ids of queries itself. This maps the gateways' id to Consul's, where they differ. */
-  readonly #idsThere = new Map<string, string>();
+  readonly #idsAtConsul = new Map<string, string>();
 
   constructor(context: ConsulContext, entries: Pick<SourceEntries, 'tell'>) {
     this.#context = context;
@@ -29,13 +29,13 @@ export class QueryReverseReplication {
     this.#told = -1;
   }
 
-  /** `isHere`: whether a row was written at the gateways. */
-  async round(isHere: (row: Row) => boolean): Promise<void> {
+  /** `isThisGateway`: whether a row was written at the gateways. */
+  async round(isThisGateway: (row: Row) => boolean): Promise<void> {
     const { view } = this.#context.gateway;
     await takeOverQueries(this.#context.gateway, this.#context.consul);
     const index = view.tableIndex(Kind.preparedQuery);
     if (index === this.#told) return;
-    const own = [...view.range(Kind.preparedQuery, '', undefined)].filter(isHere);
+    const own = [...view.range(Kind.preparedQuery, '', undefined)].filter(isThisGateway);
     if (own.length > 0) {
       const there = await readSourceQueries(this.#context.consul);
       // Deletions go first: another query may have taken the name.
@@ -50,12 +50,12 @@ export class QueryReverseReplication {
   /** Returns whether Consul has the query as it is at the gateways. */
   async #tell(row: Row, there: SourceQueries): Promise<boolean> {
     const query = row.value === null ? undefined : preparedQueryValue(row);
-    const id = this.#idThere(row.key, query, there);
+    const id = this.#idAtConsul(row.key, query, there);
     if (query === undefined) {
       const order = { method: 'DELETE', path: `/v1/query/${id}` } as const;
       return id === undefined || this.#order(row.key, `prepared query ${row.key}`, order);
     }
-    if (id !== undefined && id !== row.key) this.#idsThere.set(row.key, id);
+    if (id !== undefined && id !== row.key) this.#idsAtConsul.set(row.key, id);
     const wanted = { ...query, id: id ?? '' };
     const stored = there.queries.find(({ key }) => key === id);
     if (stored !== undefined && stored.digest === digestQuery(wanted)) return true;
@@ -64,18 +64,18 @@ export class QueryReverseReplication {
     if (id !== undefined) return this.#order(row.key, what, { method: 'PUT', path: `/v1/query/${id}`, body });
     return this.#order(row.key, what, { method: 'POST', path: '/v1/query', body }, (answer) => {
       const made = answer.kind === 'answer' && answer.status === 200 ? idOfCreated(answer.body) : undefined;
-      if (made !== undefined) this.#idsThere.set(row.key, made);
+      if (made !== undefined) this.#idsAtConsul.set(row.key, made);
     });
   }
 
   /** The id that Consul has for a query; undefined: it does not have it. */
-  #idThere(
+  #idAtConsul(
     key: string,
     query: PreparedQueryValue | undefined,
     { queries, left }: SourceQueries,
   ): string | undefined {
     const isThere = (id: string): boolean => left.has(id) || queries.some((each) => each.key === id);
-    const known = [key, this.#idsThere.get(key)].find((id) => id !== undefined && isThere(id));
+    const known = [key, this.#idsAtConsul.get(key)].find((id) => id !== undefined && isThere(id));
     if (known !== undefined || query === undefined || query.name === '') return known;
     // An earlier copier may have created the query at Consul.
     const name = query.name.toLowerCase();

@@ -63,7 +63,7 @@ export class KeyDecisions {
       unseen: there !== null && !behind && continuity.wasMissed(key, there.modifyIndex),
       untouched: (isCopy || isReplicated) && !behind,
       // A copy is born with its CreateIndex at Consul, and keeps that until it is deleted.
-      createdThere: row !== undefined && !behind && continuity.isBeforeCutover(row.born),
+      isCreatedAtConsul: row !== undefined && !behind && continuity.isBeforeCutover(row.born),
       unknown,
       uncopied,
     });
@@ -76,7 +76,7 @@ export class KeyDecisions {
   async recheck(key: string, isOvertaken = (): boolean => false): Promise<Change | undefined> {
     const { store, continuity, isByLock } = this.#options;
     const written = store.written(key);
-    const there = await this.readThere(key);
+    const there = await this.readAtConsul(key);
     if (isOvertaken()) return undefined;
     continuity.assertNotOlder(there?.modifyIndex, written);
     if (isByLock(key, there)) await store.write(keepWritten(key, there?.modifyIndex ?? 0));
@@ -99,7 +99,7 @@ export class KeyDecisions {
   }
 
   /** Null: Consul has no such key. */
-  async readThere(key: string): Promise<KvEntry | null> {
+  async readAtConsul(key: string): Promise<KvEntry | null> {
     const { consul } = this.#options;
     const reading = await consul.readKey(key);
     if (reading.kind === 'trouble' && reading.unnameable === true) throw new Unnameable(reading.why);

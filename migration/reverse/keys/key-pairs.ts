@@ -4,7 +4,7 @@ import type { ReadView } from '../../../src/state/store.ts';
 import type { ConsulReader, KvEntry, ReadMeta } from '../../consul/read/consul-reader.ts';
 import { LeafSizer, namesOfReader, type NameSource } from '../../consul/read/plan-leaves.ts';
 import type { PlannedLeaf } from '../../consul/rules/leaves.ts';
-import { namesHere } from '../../ports/names-here.ts';
+import { localKeyNames } from '../../ports/local-keys.ts';
 import { walkLeaves } from '../../consul/read/walk-leaves.ts';
 
 /** A key that Consul or this replica has. */
@@ -33,8 +33,8 @@ export async function* keyPairs(
 ): AsyncGenerator<readonly KeyPair[]> {
   const sizer = new LeafSizer(bytesAim, namesCeiling);
   const here: NameSource = {
-    names: (below) => namesHere(view, below),
-    children: (below) => namesHere(view, below, '/'),
+    names: (below) => localKeyNames(view, below),
+    children: (below) => localKeyNames(view, below, '/'),
   };
   const leaves = walkLeaves({
     prefixes: [prefix],
@@ -68,7 +68,7 @@ async function pairsOf(
   const index = reliableIndex(list.meta);
   sizer.learn(list.entries.length, list.bytes);
   const there = new Map(list.entries.map((entry) => [entry.key, entry]));
-  const keys = new Set([...there.keys(), ...(await namesHere(view, leaf.prefix))]);
+  const keys = new Set([...there.keys(), ...(await localKeyNames(view, leaf.prefix))]);
   return [...keys].map((key) => ({ key, there: there.get(key), index }));
 }
 

@@ -127,7 +127,7 @@ export function openKeyReverseReplication(
       termKeys: new TermKeys(consul),
       isOwn: (key) => isOwn(key, rule.prefix),
       leaderships,
-      isMadeHere: rule.byNode === gateway.nodeId || isLedSince,
+      isOwnCutover: rule.byNode === gateway.nodeId || isLedSince,
       untilApplied: () => untilApplied(rule),
       agreed: () => phases.source,
       identity: context.identity,

@@ -441,7 +441,7 @@ export class RuleReverseReplication {
   /** Brings some locks at Consul nearer to their goal. */
   async #moveLocks(termCheck: IndexCheck): Promise<void> {
     const { store } = this.#options;
-    const read = await this.#readThere(await this.locks.take(locksPerBatch));
+    const read = await this.#readAtConsul(await this.locks.take(locksPerBatch));
     const writes: Write[] = [];
     const changes: Change[] = [];
     for (const [key, there] of read) {
@@ -596,7 +596,7 @@ export class RuleReverseReplication {
       else if (content !== null || index > 0) writes.push({ key, content, index });
       else changes.push(keepWritten(key, 0));
     }
-    for (const [key, there] of await this.#readThere(unwritten)) {
+    for (const [key, there] of await this.#readAtConsul(unwritten)) {
       if (this.#unnameable.has(key)) continue;
       this.locks.saw(key, there ?? undefined);
       const action = this.#decisions.of(key, there);
@@ -622,7 +622,7 @@ export class RuleReverseReplication {
   }
 
   /** The entries of these keys at Consul; null for a key that is missing, or that no request may name. */
-  async #readThere(keys: readonly string[]): Promise<ReadonlyMap<string, KvEntry | null>> {
+  async #readAtConsul(keys: readonly string[]): Promise<ReadonlyMap<string, KvEntry | null>> {
     const entries = new Map<string, KvEntry | null>();
     for (const [at, reading] of (await this.#consul.readKeys(keys)).entries()) {
       const key = must(keys[at]);

@@ -39,7 +39,7 @@ export interface SourceContinuityOptions {
   /** This gateway's leaderships of the groups that own the rule's zones. */
   readonly leaderships: readonly Leadership[];
   /** Whether the cutover was made here, by this gateway or in these ballots. */
-  readonly isMadeHere: boolean;
+  readonly isOwnCutover: boolean;
   /** The Consul cluster that the fleet has agreed on. */
   readonly agreed: () => MigrationSource | undefined;
   readonly identity: ConsulIdentity;
@@ -148,11 +148,11 @@ export class SourceContinuity {
     now: Parameters<typeof keepSource>[1],
     why: string | undefined,
   ): Promise<void> {
-    const { gateway, rule, store, isOwn, isMadeHere, onRestored, consul } = this.#options;
+    const { gateway, rule, store, isOwn, isOwnCutover, onRestored, consul } = this.#options;
     const { prefix, term } = rule;
     // The gateway that made the cutover starts from the term key's index. Any other gateway must assume that Consul's current
     // state is what the previous owner wrote.
-    const isFirst = isMadeHere && store.baseline(prefix)?.term !== term;
+    const isFirst = isOwnCutover && store.baseline(prefix)?.term !== term;
     await stopEarlierOwners(gateway, consul, prefix);
     const index = isFirst ? termKeyIndex : await this.#currentIndex();
     await this.#takeContested(why !== undefined);

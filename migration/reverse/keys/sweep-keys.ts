@@ -59,10 +59,10 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       // The second condition means that this gateway wrote the key after Consul's response.
       if (isQueued(key) || (written !== undefined && written > index)) continue;
       // A replicated deletion leaves no record in the store, so only the row shows it.
-      const indexHere = (): number | undefined => gateway.view.get(Kind.kv, key)?.modifyIndex;
-      const before = indexHere();
+      const gatewayIndex = (): number | undefined => gateway.view.get(Kind.kv, key)?.modifyIndex;
+      const before = gatewayIndex();
       const isOvertaken = (): boolean =>
-        isQueued(key) || store.written(key) !== written || indexHere() !== before;
+        isQueued(key) || store.written(key) !== written || gatewayIndex() !== before;
       const action = decisions.of(key, there ?? null, baseline);
       if (action.kind === 'same') {
         if (written === undefined ? options.isInherited(action.index) : written !== action.index)

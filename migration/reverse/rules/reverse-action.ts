@@ -20,7 +20,7 @@ export interface Known {
   /** No client has written the key at the gateways since Consul had it: at the cutover, or from a predecessor. */
   readonly untouched: boolean;
   /** The key was copied from Consul, and no client has deleted it at the gateways since. */
-  readonly createdThere?: boolean;
+  readonly isCreatedAtConsul?: boolean;
   /** This replica has neither the key nor a tombstone of it, so nothing shows that a client deleted it. */
   readonly unknown: boolean;
   /** No client has written the key at the gateways, and what Consul has cannot be copied. */
@@ -46,7 +46,7 @@ export function judge(here: Content | null, there: SourceContent | null, known: 
   if (there === null) {
     if (here === null) return { kind: 'same', index: 0 };
     const wasThere =
-      known.written === undefined ? known.untouched || known.createdThere === true : known.written > 0;
+      known.written === undefined ? known.untouched || known.isCreatedAtConsul === true : known.written > 0;
     return wasThere ? { kind: 'contested', why: 'deleted' } : { kind: 'write', index: 0 };
   }
   const index = there.modifyIndex;

@@ -126,12 +126,16 @@ export function lightAgentNode(view: ReadView, nodeName: string): WantedNode | u
   return exportedNode(view, nodeValue(row).node, alive, mode);
 }
 
-/** The nodes on which something was registered, changed or removed at the gateways. `isHere`: whether a row was written at the gateways. */
-export function* changedNodeNames(view: ReadView, isHere: (row: Row) => boolean): Steps<ReadonlySet<string>> {
+/** The nodes on which something was registered, changed or removed at the gateways. `isOwnedByGateways`: whether a row was written at the gateways. */
+export function* changedNodeNames(
+  view: ReadView,
+  isOwnedByGateways: (row: Row) => boolean,
+): Steps<ReadonlySet<string>> {
   const names = new Set<string>();
   for (const kind of [Kind.node, Kind.service, Kind.check]) {
     yield* forEach(rowsInPages(view, kind), (row) => {
-      if (!isGatewayVersion(row) && isHere(row)) names.add(row.key.split(keySeparator, 1)[0] ?? '');
+      if (!isGatewayVersion(row) && isOwnedByGateways(row))
+        names.add(row.key.split(keySeparator, 1)[0] ?? '');
     });
   }
   return names;
@@ -141,9 +145,9 @@ export function* changedNodeNames(view: ReadView, isHere: (row: Row) => boolean)
 export function changedNode(
   view: RowView,
   name: string,
-  isHere: (row: Row) => boolean,
+  isOwnedByGateways: (row: Row) => boolean,
 ): WantedNode | 'removed' | undefined {
-  const isChanged = (row: Row): boolean => !isGatewayVersion(row) && isHere(row);
+  const isChanged = (row: Row): boolean => !isGatewayVersion(row) && isOwnedByGateways(row);
   const own = view.get(Kind.node, name);
   if (!own?.value) return own !== undefined && isChanged(own) ? 'removed' : undefined;
   const parts = [...servicesOfNode(view, name), ...checksOfNode(view, name)];

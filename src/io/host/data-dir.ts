@@ -60,11 +60,11 @@ function nodeIdOf(
   }
   const id = configured ?? remembered ?? randomUUID();
   // On disk before the database names it: under another id the gateway would not own what it wrote.
-  if (id !== readIfThere(file)) replaceFile(file, id);
+  if (id !== readIfExists(file)) replaceFile(file, id);
   return id;
 }
 
-function readIfThere(file: string): string | undefined {
+function readIfExists(file: string): string | undefined {
   return existsSync(file) ? readFileSync(file, 'utf8') : undefined;
 }
 

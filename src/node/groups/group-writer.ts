@@ -8,7 +8,7 @@ import { groupOrigin } from '../../state/groups.ts';
 import { isReplicated, Kind } from '../../state/kinds.ts';
 import type { Row } from '../../state/store.ts';
 import { topic } from '../../state/topics.ts';
-import { WriteScope, type ProcessStart, type WriteRights } from '../../state/write-scope.ts';
+import { WriteScope, type ProcessStart, type WritePermissions } from '../../state/write-scope.ts';
 import { grantKey, type Zone, type Zones } from '../../state/zones/zones.ts';
 import { decide, highestOfKeys } from '../replica/decide.ts';
 import { FollowUpWrites } from '../replica/follow-up-writes.ts';
@@ -16,7 +16,7 @@ import { sentRecordOf } from '../replica/log-reader.ts';
 import type { Origin } from '../replica/origins.ts';
 import { ownershipRefusal } from '../replica/ownership.ts';
 import type { ReplicaCore } from '../replica/replica-core.ts';
-import { rightsOf } from '../replica/write-rights.ts';
+import { permissionsOf } from '../replica/write-permissions.ts';
 import type { Writer } from '../replica/writer.ts';
 
 /** A batch takes no further command beyond these limits, since the servers get no heartbeat while they merge it. */
@@ -38,7 +38,7 @@ export class GroupWriter implements Writer {
   readonly log: Origin;
   readonly followUps = new FollowUpWrites(this);
   readonly #core: ReplicaCore;
-  readonly #rights: WriteRights;
+  readonly #permissions: WritePermissions;
   readonly #start: ProcessStart;
   /** The zones from which `#ready` and `#awaitingLogs` were taken. */
   #sorted: Zones | undefined;
@@ -49,7 +49,7 @@ export class GroupWriter implements Writer {
     this.#core = core;
     this.nodeId = groupId;
     this.log = core.origins.introduce(groupOrigin(groupId), groupId);
-    this.#rights = { ...rightsOf(this), groupId };
+    this.#permissions = { ...permissionsOf(this), groupId };
     this.#start = { index: core.highest, monoMs: now.monoMs };
     core.led.add(this);
   }
@@ -122,7 +122,7 @@ export class GroupWriter implements Writer {
         clock: above,
         now,
         start: this.#start,
-        rights: this.#rights,
+        permissions: this.#permissions,
         journal: core.journal,
         keepsChanges: true,
         room: { bytes: batchBytesMax, records: batchRecordsMax },

@@ -166,7 +166,7 @@ export class Forwarding {
       const first = { token, dueMs, asked: [], retries: 0, refusal };
       return this.#toOwner({ ...first, command: withStamps(view, command) }, now);
     }
-    if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeHere(token, command, refusal);
+    if (owner(refusal.owner)?.ballot !== undefined) return this.#proposeLocally(token, command, refusal);
     if (refusal.owner !== nodeId) return answer(token, refusal);
     return this.#owned.wait(
       { command, intentsAt: none, dueMs, done: (outcome) => answer(token, outcome) },
@@ -176,7 +176,7 @@ export class Forwarding {
   }
 
   /** A command for a group that cannot be forwarded: only the leader takes it. */
-  #proposeHere(token: number, command: Command, refusal: NotOwned): void {
+  #proposeLocally(token: number, command: Command, refusal: NotOwned): void {
     const { groups, answer } = this.#options;
     const leadership = groups.leadership(refusal.owner);
     if (leadership !== undefined) return leadership.propose(command, (outcome) => answer(token, outcome));

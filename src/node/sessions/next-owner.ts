@@ -15,10 +15,10 @@ export function nameNextOwner(
   zones: readonly ZoneValue[],
 ): void {
   const session = sessionValue(row);
-  const isKnownThere = (key: string): boolean =>
+  const isKnownToNextOwner = (key: string): boolean =>
     zoneOfKey(zones, key)?.ownerId === ownerId ||
     Boolean(scope.view.get(Kind.groupLockIntent, row.key + key)?.value);
   assertRule(1, scope.isOwn(row) && session.paired !== true);
-  assertRule(2, session.ttl === '' || possibleLocks(scope.view, row.key).every(isKnownThere));
+  assertRule(2, session.ttl === '' || possibleLocks(scope.view, row.key).every(isKnownToNextOwner));
   scope.put(Kind.session, row.key, encodeValue({ ...session, groupId: ownerId }), row.ix);
 }

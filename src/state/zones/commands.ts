@@ -182,8 +182,8 @@ export function grantZone(scope: WriteScope, context: GrantContext, planned: Pla
   // After a delegation the new owner waits for all that this gateway logged up to the grant. After a takeover the
   // fences say how much of the log of each earlier owner had arrived.
   const owners = cause === 'taken-over' ? zone.chain.map((link) => link.ownerId) : [nodeId];
-  const staysHere = ownerId === nodeId && !lent;
-  const lockDelays = staysHere || prefix === externalNodes ? [] : runningLockDelays(scope, prefix);
+  const staysWithThisGateway = ownerId === nodeId && !lent;
+  const lockDelays = staysWithThisGateway || prefix === externalNodes ? [] : runningLockDelays(scope, prefix);
   const value: ZoneValue = {
     prefix,
     ownerId,

@@ -9,7 +9,7 @@ function rulesOf(text: string): Rules {
 }
 
 test('an exact rule decides before a prefix, a longer prefix before a shorter one', () => {
-  const rights = authorizerOf(
+  const permissions = authorizerOf(
     [
       rulesOf(
         'key_prefix "a/" { policy = "write" } key "a/b" { policy = "read" } key_prefix "a/c" { policy = "deny" }',
@@ -17,11 +17,11 @@ test('an exact rule decides before a prefix, a longer prefix before a shorter on
     ],
     'deny',
   );
-  expect(rights.allows('key', 'a/x', 'write')).toBe(true);
-  expect(rights.allows('key', 'a/b', 'write')).toBe(false);
-  expect(rights.allows('key', 'a/b', 'read')).toBe(true);
-  expect(rights.allows('key', 'a/cd', 'read')).toBe(false);
-  expect(rights.allows('key', 'b', 'read')).toBe(false);
+  expect(permissions.allows('key', 'a/x', 'write')).toBe(true);
+  expect(permissions.allows('key', 'a/b', 'write')).toBe(false);
+  expect(permissions.allows('key', 'a/b', 'read')).toBe(true);
+  expect(permissions.allows('key', 'a/cd', 'read')).toBe(false);
+  expect(permissions.allows('key', 'b', 'read')).toBe(false);
 });
 
 test('of several policies for one name deny wins, then the higher level', () => {
@@ -35,22 +35,22 @@ test('of several policies for one name deny wins, then the higher level', () => 
 });
 
 test('a tree may be deleted only where no rule below it denies writing', () => {
-  const rights = (text: string): Authorizer => authorizerOf([rulesOf(text)], 'deny');
-  expect(rights('key_prefix "a/" { policy = "write" }').allowsKeyTree('a/')).toBe(true);
+  const permissions = (text: string): Authorizer => authorizerOf([rulesOf(text)], 'deny');
+  expect(permissions('key_prefix "a/" { policy = "write" }').allowsKeyTree('a/')).toBe(true);
   expect(
-    rights('key_prefix "a/" { policy = "write" } key "a/b" { policy = "read" }').allowsKeyTree('a/'),
+    permissions('key_prefix "a/" { policy = "write" } key "a/b" { policy = "read" }').allowsKeyTree('a/'),
   ).toBe(false);
-  expect(rights('key_prefix "a/b" { policy = "write" }').allowsKeyTree('a/')).toBe(false);
+  expect(permissions('key_prefix "a/b" { policy = "write" }').allowsKeyTree('a/')).toBe(false);
   expect(allowsAll.allowsKeyTree('')).toBe(true);
 });
 
 test('the default policy never opens tokens and policies', () => {
-  const rights = authorizerOf([], 'allow');
-  expect(rights.allowsPlain('operator', 'write')).toBe(true);
-  expect(rights.allowsPlain('acl', 'read')).toBe(false);
+  const permissions = authorizerOf([], 'allow');
+  expect(permissions.allowsPlain('operator', 'write')).toBe(true);
+  expect(permissions.allowsPlain('acl', 'read')).toBe(false);
 });
 
-test('equal rights have equal fingerprints, whatever the order of their rules', () => {
+test('equal permissions have equal fingerprints, whatever the order of their rules', () => {
   const a = rulesOf('key "a" { policy = "read" } key "b" { policy = "write" }');
   const b = rulesOf('{"key": {"b": {"policy": "write"}, "a": {"policy": "read"}}}');
   expect(authorizerOf([a], 'deny').fingerprint).toBe(authorizerOf([b, b], 'deny').fingerprint);

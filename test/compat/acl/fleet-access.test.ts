@@ -84,7 +84,9 @@ describe("the fleet's own tokens", () => {
   }
 
   const mayRead = (resolution: Resolution, key: string): boolean | string =>
-    resolution.kind === 'caller' ? resolution.caller.rights.allows('key', key, 'read') : resolution.message;
+    resolution.kind === 'caller'
+      ? resolution.caller.permissions.allows('key', key, 'read')
+      : resolution.message;
 
   test('are looked for at the other gateways before they are refused', async () => {
     arrives = () => {
@@ -107,7 +109,7 @@ describe("the fleet's own tokens", () => {
     expect(nowMs - startMs).toBeGreaterThanOrEqual(1000);
   });
 
-  test('get no rights before every policy that they name is here, since one may deny', async () => {
+  test('get no permissions before every policy that they name is here, since one may deny', async () => {
     receivePolicy(policyId, 'key_prefix "" { policy = "read" }');
     receiveToken({ policies: [policyId, otherId] });
     answer = { kind: 'unconfirmed', zone: '', owner: 'g2', reason: 'it did not answer in time' };
@@ -192,10 +194,10 @@ describe("the fleet's own tokens", () => {
 
   test('leave the recovery token the right to look after this gateway, at all times', () => {
     const resolution = open().resolve('rescue') as Extract<Resolution, { kind: 'caller' }>;
-    const { rights } = resolution.caller;
-    expect(rights.allows('agent', 'gateway', 'write')).toBe(true);
-    expect(rights.allows('agent', 'other', 'write')).toBe(false);
-    expect(rights.allows('node', 'other', 'read')).toBe(true);
-    expect(rights.allows('key', 'a', 'read')).toBe(false);
+    const { permissions } = resolution.caller;
+    expect(permissions.allows('agent', 'gateway', 'write')).toBe(true);
+    expect(permissions.allows('agent', 'other', 'write')).toBe(false);
+    expect(permissions.allows('node', 'other', 'read')).toBe(true);
+    expect(permissions.allows('key', 'a', 'read')).toBe(false);
   });
 });

@@ -63,7 +63,7 @@ test("a token of Vault's secrets engine works until its lease is revoked", async
   expect(await statusesOf(token)).toEqual([403, 403]);
 });
 
-test("Nomad's services and tasks log in by its key set, and each gets its own rights only", async () => {
+test("Nomad's services and tasks log in by its key set, and each gets its own permissions only", async () => {
   const AuthMethod = 'nomad-workloads';
   const claims = ['consul_namespace', 'nomad_namespace', 'nomad_service', 'nomad_task'];
   await gateway.json('/v1/acl/auth-method', {

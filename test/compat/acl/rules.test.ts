@@ -8,8 +8,10 @@ import { acceptedSpellings, refusedSpellings } from './policy-spellings.ts';
 function storedLevel(text: string): string {
   const read = readPolicy(text);
   if (!read.ok) throw new Error(read.error);
-  const rights = authorizerOf([read.value.rules], 'deny');
-  return (['write', 'read'] as const).find((access) => rights.allows('key', 'app/secret', access)) ?? 'deny';
+  const permissions = authorizerOf([read.value.rules], 'deny');
+  return (
+    (['write', 'read'] as const).find((access) => permissions.allows('key', 'app/secret', access)) ?? 'deny'
+  );
 }
 
 test.each(acceptedSpellings)('%s is accepted, and means %s', (text, level) => {

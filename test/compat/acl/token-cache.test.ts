@@ -62,7 +62,7 @@ function cacheWith(downPolicy: DownPolicy, from: TokenCacheOptions['store'] = re
 }
 
 function mayRead(resolution: Resolution): boolean {
-  return resolution.kind === 'caller' && resolution.caller.rights.allows('key', 'a', 'read');
+  return resolution.kind === 'caller' && resolution.caller.permissions.allows('key', 'a', 'read');
 }
 
 beforeEach(() => {
@@ -137,7 +137,7 @@ test('as in Consul, the down policy allow does not open the ACLs', async () => {
   store.isDown = true;
   const resolved = await cacheWith('allow').resolve('made-up');
   expect(mayRead(resolved)).toBe(true);
-  expect(resolved.kind === 'caller' && resolved.caller.rights.allowsPlain('acl', 'read')).toBe(false);
+  expect(resolved.kind === 'caller' && resolved.caller.permissions.allowsPlain('acl', 'read')).toBe(false);
 });
 
 test('a token that was never seen is not refused while the store is silent: nobody knows what it may do', async () => {
@@ -147,7 +147,7 @@ test('a token that was never seen is not refused while the store is silent: nobo
 });
 
 test.each<DownPolicy>(['extend-cache', 'async-cache'])(
-  'with %s, a store that could not tell rights is asked again at once, and the old rights are gone',
+  'with %s, a store that could not tell permissions is asked again at once, and the old permissions are gone',
   async (downPolicy) => {
     let told: Resolution | undefined;
     const token: TokenCacheOptions['store']['token'] = async (secret) => told ?? reader.token(secret);
@@ -178,7 +178,7 @@ test('an outage of the store does not prolong the refusal of a token that was cr
   expect(mayRead(await cache.resolve('new'))).toBe(true);
 });
 
-test('a policy that cannot be read withholds all rights: it may be the one that denies', async () => {
+test('a policy that cannot be read withholds all permissions: it may be the one that denies', async () => {
   store.tokens.set('s1', { ...plain, policies: ['p1', 'p2'] });
   store.policies.set('p2', { id: 'p2', rules: 'key "a" { policy = ', datacenters: [] });
   expect((await cacheWith('extend-cache').resolve('s1')).kind).toBe('unavailable');
@@ -222,7 +222,7 @@ test('where the store wants it, lists of keys take the right to list', async () 
   });
   const resolution = await cacheWith('extend-cache').resolve('s1');
   const lists = (prefix: string): boolean =>
-    resolution.kind === 'caller' && resolution.caller.rights.allowsKeyList(prefix);
+    resolution.kind === 'caller' && resolution.caller.permissions.allowsKeyList(prefix);
   expect([lists('a/'), lists('b/')]).toEqual([false, true]);
 });
 

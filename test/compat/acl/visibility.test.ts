@@ -11,7 +11,7 @@ import { sessionRoutes } from '../../../compat/routes/session/session.ts';
 import { txnRoutes } from '../../../compat/routes/txn/txn.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { HttpFixture } from '../http/http-fixture.ts';
-import { contents, gist, policyTexts, reads, writes } from './rights-requests.ts';
+import { contents, gist, policyTexts, reads, writes } from './permissions-requests.ts';
 import { consulOver } from '../../support/live-gateway.ts';
 
 jest.setTimeout(180_000);

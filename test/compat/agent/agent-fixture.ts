@@ -1,4 +1,4 @@
-import type { StandingOf } from '../../../compat/acl/registration-rights.ts';
+import type { StandingOf } from '../../../compat/acl/registration-permissions.ts';
 import { LocalAgent } from '../../../compat/agent/local-agent.ts';
 import type { DefinitionsConfig } from '../../../compat/agent/configured-definitions.ts';
 import type { AgentPort } from '../../../compat/agent/agent-port.ts';

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from '@jest/globals';
-import type { Registered, Standing } from '../../../compat/acl/registration-rights.ts';
+import type { Registered, Standing } from '../../../compat/acl/registration-permissions.ts';
 import { validateCheckBody, validateService } from '../../../compat/agent/registration.ts';
 import { AgentFixture, type FixtureConfig } from './agent-fixture.ts';
 

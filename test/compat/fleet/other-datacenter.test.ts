@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { MemberView } from '../../../compat/fleet/fleet-port.ts';
 import type { GossipFleet } from '../../../compat/fleet/gossip-fleet.ts';
-import { handOn } from '../../../compat/fleet/other-datacenter.ts';
+import { forwardToNearest } from '../../../compat/fleet/other-datacenter.ts';
 import type { Method, Reply } from '../../../compat/wire/http.ts';
 import { systemClock } from '../../../src/io/host/clock.ts';
 import { Calls, type CallResult } from '../../../src/node/requests/calls.ts';
@@ -56,7 +56,7 @@ afterEach(() => calls.tick({ monoMs: Infinity, wallUs: 0 }));
 
 function send(datacenter: string, line: string): Promise<Reply | undefined> {
   const [method, path] = line.split(' ') as [Method, string];
-  return handOn(fleet, 'wan', [memberOf(datacenter)], apiRequest(method, `/v1/${path}`)).catch(
+  return forwardToNearest(fleet, 'wan', [memberOf(datacenter)], apiRequest(method, `/v1/${path}`)).catch(
     () => undefined,
   );
 }

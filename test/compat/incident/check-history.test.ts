@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { unrestricted } from '../../../compat/acl/access-control.ts';
-import { Visible } from '../../../compat/acl/rights.ts';
+import { Visible } from '../../../compat/acl/permissions.ts';
 import { CheckHistory } from '../../../compat/incident/check-history.ts';
 import { encode } from '../../../src/kernel/codec.ts';
 import { atOnce } from '../../../src/kernel/steps.ts';

@@ -39,7 +39,7 @@ test('the status reads no lock where no client watches keys of another region', 
 test('the cost of a cut counts all locks, and reads at most one page of them between two pauses', () => {
   const { machine, fleet } = withLocks();
   const pages = jest.spyOn(machine.store, 'indexedKeys');
-  const caller = { rights: { allows: () => true } } as unknown as Caller;
+  const caller = { permissions: { allows: () => true } } as unknown as Caller;
   const steps = cutsOf(machine.store, fleet, { replies: new Map(), missed: [], left: [] }, caller);
   const pagesPerStep = new Set<number>();
   let step;

@@ -131,7 +131,7 @@ test('lists show the queries that a caller may read, and tokens only to those wh
   });
 });
 
-test('where this datacenter has no healthy instance the next one is asked, with the rights of the query', async () => {
+test('where this datacenter has no healthy instance the next one is asked, with the permissions of the query', async () => {
   const asked: string[] = [];
   const entry = {
     Node: { Node: 'b', Address: '10.0.0.2', Datacenter: 'dc3' },

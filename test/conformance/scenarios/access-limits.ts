@@ -3,7 +3,7 @@ import { accessControl, authMethod, by, login, mask, template, tokenWith } from 
 
 export const accessLimits: Area = {
   ...accessControl,
-  name: 'Limits of rights',
+  name: 'Limits of permissions',
   scenarios: [
     scenario(
       "a transaction writes no check of a node with a service's right",

@@ -33,7 +33,7 @@ export const legacyAcl: Area = {
         { ServiceIdentities: [{ ServiceName: 'web' }] },
         { mask, capture: { web: '$.SecretID', webId: '$.AccessorID' } },
       ),
-      // It would lose its rights, or get others.
+      // It would lose its permissions, or get others.
       put(
         '/v1/acl/update',
         { ID: '<<web>>', Type: 'management' },

@@ -115,10 +115,10 @@ export class AclCluster {
       context,
       proxy,
       access,
-      rights: async (secret) => {
+      permissions: async (secret) => {
         const resolution = await access.resolve(secret);
         if (resolution.kind !== 'caller') throw new Error(resolution.message);
-        return resolution.caller.rights;
+        return resolution.caller.permissions;
       },
       gate: async (...used) => {
         for (const secret of used) await access.resolve(secret);
@@ -141,7 +141,7 @@ export interface AclGateway {
   readonly context: ConsulContext;
   readonly proxy: SourceProxy;
   readonly access: SourceAccess;
-  rights(secret: string): Promise<Authorizer>;
+  permissions(secret: string): Promise<Authorizer>;
   /** The gate `acl-verdicts`, after clients have used these tokens. */
   gate(...used: readonly string[]): Promise<GateFinding>;
 }

@@ -51,15 +51,15 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
     test.each([undefined, 'off', 'allow', 'deny'] as const)(
       'denies from its first request on, with %s in its data directory',
       async (stored) => {
-        const rights = await cluster.gateway(agent, stored && { stored }).rights('');
-        expect(rights.allows('key', 'app/secret', 'read')).toBe(false);
+        const permissions = await cluster.gateway(agent, stored && { stored }).permissions('');
+        expect(permissions.allows('key', 'app/secret', 'read')).toBe(false);
       },
     );
 
     test('requires the permission to list, also if the migration token lacks agent:read', async () => {
       const [own, reader] = [await cluster.token('acl = "read"'), await cluster.token(readsKeys)];
-      const rights = await cluster.gateway(agent, { token: own.secret }).rights(reader.secret);
-      expect([rights.allows('key', 'a', 'read'), rights.allowsKeyList('a')]).toEqual([true, false]);
+      const permissions = await cluster.gateway(agent, { token: own.secret }).permissions(reader.secret);
+      expect([permissions.allows('key', 'a', 'read'), permissions.allowsKeyList('a')]).toEqual([true, false]);
     });
   });
 
@@ -69,7 +69,7 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
       const gateway = cluster.gateway('server', { stored: 'deny', acl: { downPolicy, tokenTtlMs: 0 } });
       const { secret } = await cluster.token(readsKeys);
       const mayRead = async (token: string): Promise<boolean> =>
-        (await gateway.rights(token)).allows('key', 'a', 'read');
+        (await gateway.permissions(token)).allows('key', 'a', 'read');
       expect([await mayRead(secret), await mayRead('')]).toEqual([true, false]);
       gateway.proxy.ask = () => Promise.resolve({ kind: 'unknown', why: 'ECONNRESET' });
       expect([await mayRead(secret), await mayRead('')]).toEqual([true, false]);
@@ -80,7 +80,7 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
   test('a token that logs out before any one request of its comparison is no difference', async () => {
     for (let nth = 1, isRevoked = true; isRevoked; nth++) {
       const [gateway, token] = [cluster.gateway('server'), await cluster.token(readsKeys)];
-      await gateway.rights(token.secret);
+      await gateway.permissions(token.secret);
       const ask = gateway.proxy.ask.bind(gateway.proxy);
       let left = nth;
       jest.spyOn(gateway.proxy, 'ask').mockImplementation(async (question) => {
@@ -202,7 +202,7 @@ describeRealConsul('servers that deny by default and have enable_key_list_policy
         const states = new Set<string>();
         for (let lost = 1; ; lost++) {
           const gateway = cluster.gateway('server', { viaPeer, stored: 'deny', acl: { downPolicy } });
-          await gateway.rights(secret);
+          await gateway.permissions(secret);
           const ask = gateway.proxy.ask.bind(gateway.proxy);
           let sent = 0;
           // A failed comparison is made again, so the repetition of that request is lost too.
@@ -289,8 +289,10 @@ describeRealConsul('servers that allow by default', () => {
       'a token with %j lists as at the servers',
       async (rules) => {
         const gateway = cluster.gateway('client');
-        await gateway.rights(root);
-        expect((await gateway.rights((await cluster.token(rules)).secret)).allowsKeyList('a/')).toBe(!isOn);
+        await gateway.permissions(root);
+        expect((await gateway.permissions((await cluster.token(rules)).secret)).allowsKeyList('a/')).toBe(
+          !isOn,
+        );
       },
     );
 

@@ -54,7 +54,7 @@ beforeEach(() => {
 
 async function mayRead(): Promise<boolean> {
   const resolution = await access.resolve('secret');
-  return resolution.kind === 'caller' && resolution.caller.rights.allows('key', 'a', 'read');
+  return resolution.kind === 'caller' && resolution.caller.permissions.allows('key', 'a', 'read');
 }
 
 async function leaderResponds(): Promise<void> {

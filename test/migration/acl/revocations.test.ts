@@ -19,7 +19,7 @@ describeRealConsul("a change that is made directly at Consul, within the cache's
 
   const mayWrite = async ({ access }: AclGateway, secret: string): Promise<boolean> => {
     const resolution = await access.resolve(secret);
-    return resolution.kind === 'caller' && resolution.caller.rights.allows('key', 'app/a', 'write');
+    return resolution.kind === 'caller' && resolution.caller.permissions.allows('key', 'app/a', 'write');
   };
 
   let made = 0;

@@ -1,6 +1,6 @@
 import { expect, test } from '@jest/globals';
 import { defaultAclSettings } from '../../support/acl-settings.ts';
-import { callerOf } from '../../../compat/acl/rights.ts';
+import { callerOf } from '../../../compat/acl/permissions.ts';
 import { aclOfPeers, someoneHasSource } from '../../../migration/acl/acl-of-peers.ts';
 import { aclOfSource } from '../../../migration/acl/acl-origin.ts';
 import { mayReadPolicies } from '../../../migration/acl/read-acl.ts';

@@ -25,7 +25,7 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
   const tokenWith = async (links: object): Promise<string> =>
     (await change('/v1/acl/token', links))['SecretID'] as string;
 
-  const rightsWith = (ownToken: string, secret: string): Promise<Resolution> =>
+  const permissionsWith = (ownToken: string, secret: string): Promise<Resolution> =>
     Promise.resolve(
       new TokenCache({
         store: new SourceTokens(consulOver(asker, ownToken)),
@@ -69,7 +69,7 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
   });
   afterAll(() => consul.stop());
 
-  test('a token gets the rights of its policies, its roles and the policies of these', async () => {
+  test('a token gets the permissions of its policies, its roles and the policies of these', async () => {
     const own = await change('/v1/acl/policy', { Name: 'own', Rules: 'key "own" { policy = "write" }' });
     const shared = await change('/v1/acl/policy', {
       Name: 'shared',
@@ -81,26 +81,28 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
       ServiceIdentities: [{ ServiceName: 'web' }],
     });
     const secret = await tokenWith({ Policies: [{ ID: own['ID'] }], Roles: [{ ID: role['ID'] }] });
-    const resolution = await rightsWith(reader, secret);
+    const resolution = await permissionsWith(reader, secret);
     if (resolution.kind !== 'caller') throw new Error(resolution.message);
-    const { rights } = resolution.caller;
-    expect(rights.allows('key', 'own', 'write')).toBe(true);
-    expect(rights.allows('key', 'shared', 'read')).toBe(true);
-    expect(rights.allows('key', 'shared', 'write')).toBe(false);
-    expect(rights.allows('service', 'web-sidecar-proxy', 'write')).toBe(true);
-    expect(rights.allows('key', 'other', 'read')).toBe(false);
+    const { permissions } = resolution.caller;
+    expect(permissions.allows('key', 'own', 'write')).toBe(true);
+    expect(permissions.allows('key', 'shared', 'read')).toBe(true);
+    expect(permissions.allows('key', 'shared', 'write')).toBe(false);
+    expect(permissions.allows('service', 'web-sidecar-proxy', 'write')).toBe(true);
+    expect(permissions.allows('key', 'other', 'read')).toBe(false);
   });
 
-  test('a request without a token has the rights of the anonymous one', async () => {
+  test('a request without a token has the permissions of the anonymous one', async () => {
     const { ID } = await change('/v1/acl/policy', { Name: 'open', Rules: 'key "open" { policy = "read" }' });
     await change('/v1/acl/token/00000000-0000-0000-0000-000000000002', { Policies: [{ ID }] });
-    const resolution = await rightsWith(reader, '');
+    const resolution = await permissionsWith(reader, '');
     expect(resolution).toMatchObject({ kind: 'caller', caller: { accessorId: '' } });
-    expect(resolution.kind === 'caller' && resolution.caller.rights.allows('key', 'open', 'read')).toBe(true);
+    expect(resolution.kind === 'caller' && resolution.caller.permissions.allows('key', 'open', 'read')).toBe(
+      true,
+    );
   });
 
   test('a token that Consul does not know is refused', async () => {
-    expect(await rightsWith(reader, '5b3d5e1c-0000-4000-8000-00000000cccc')).toEqual({
+    expect(await permissionsWith(reader, '5b3d5e1c-0000-4000-8000-00000000cccc')).toEqual({
       kind: 'refused',
       message: 'ACL not found',
     });
@@ -125,7 +127,7 @@ describeRealConsul('tokens of a real Consul with ACLs', () => {
         Rules: 'key "a" { policy = "deny" }',
       });
       const secret = await tokenWith({ Policies: [{ ID }] });
-      expect(await rightsWith(await own(), secret)).toEqual({
+      expect(await permissionsWith(await own(), secret)).toEqual({
         kind: 'unavailable',
         message: expect.stringContaining(named),
       });

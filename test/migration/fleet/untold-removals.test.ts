@@ -11,8 +11,8 @@ function neededFrom(phase: Phase, facts: object | undefined, copier = 'other'): 
   const member = { nodeId: 'id', nodeName: 'other', region: '', alive: true };
   const peers = { list: () => [{ member, facts, problem: undefined }] } as unknown as Peers;
   const phases = new FakePhases(ruleOf('catalog', '', phase));
-  const isHere = copier === 'own';
-  const parts = { phases, copier: { isHere, nodeName: copier, onChange: () => () => undefined } };
+  const isThisGateway = copier === 'own';
+  const parts = { phases, copier: { isThisGateway, nodeName: copier, onChange: () => () => undefined } };
   return untoldRemovalsFrom(parts, peers, { toldThrough: 7 * minute });
 }
 

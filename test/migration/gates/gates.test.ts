@@ -41,7 +41,7 @@ const allGreen: GateFacts = {
   locked: { count: 0, some: [] },
   rehearsal: { atMs: 1, ok: true, current: true },
   reverse: undefined,
-  indexes: { source: 100, lowestHere: 200 },
+  indexes: { source: 100, lowestAtGateways: 200 },
   evidence: [{ name: 'mismatches', state: 'green', detail: 'none' }],
 };
 
@@ -87,8 +87,12 @@ describe('the gates of a cutover', () => {
     ['copying is paused', 'copying-runs', { paused: 'lunch' }],
     ['keys wait for repair', 'repair-queue-empty', { repairs: { keys: 1, oldestMs: 10 } }],
     ['a lock is held', 'no-held-locks', { locked: { count: 1, some: ['app/lock'] } }],
-    ['clients would see indexes fall', 'indexes-grow', { indexes: { source: 300, lowestHere: 200 } }],
-    ['the index of the source is not known', 'indexes-grow', { indexes: { source: 0, lowestHere: 200 } }],
+    ['clients would see indexes fall', 'indexes-grow', { indexes: { source: 300, lowestAtGateways: 200 } }],
+    [
+      'the index of the source is not known',
+      'indexes-grow',
+      { indexes: { source: 0, lowestAtGateways: 200 } },
+    ],
     ['nothing could be copied back', 'way-back-rights', { missingRights: ['key_prefix'] }],
     ['nobody knows what the token may do', 'way-back-rights', { missingRights: undefined }],
     ['nothing was rehearsed', 'rollback-rehearsed', { rehearsal: undefined }],

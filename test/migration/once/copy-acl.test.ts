@@ -35,7 +35,7 @@ describeRealConsul('a copy from a real Consul with ACLs', () => {
   });
   afterAll(() => consul.stop());
 
-  test('nothing is deleted when the token loses its rights, neither keys nor catalog entries', async () => {
+  test('nothing is deleted when the token loses its permissions, neither keys nor catalog entries', async () => {
     const target = new MemoryTarget();
     const whole = readerOf(consul.url);
     const sourceId = 'dc1-acl';

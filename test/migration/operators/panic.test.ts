@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { PanickedRules } from '../../../migration/fleet/panicked-rules.ts';
 import { ReplicaPhases } from '../../../migration/fleet/replica-phases.ts';
-import { finishPanics, panicHere } from '../../../migration/operators/panic.ts';
+import { finishPanics, panicLocally } from '../../../migration/operators/panic.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import { phaseRules } from '../../../src/state/migration/rules.ts';
@@ -19,7 +19,7 @@ function afterPanic(register: PhaseRule = local): readonly PhaseRule[] {
     return [new ReplicaPhases(() => panicked.over({ rules: [rule], source: undefined })), panicked];
   };
   const [phases, panicked] = open(local);
-  expect(panicHere(phases, panicked, '')).toEqual([local]);
+  expect(panicLocally(phases, panicked, '')).toEqual([local]);
   expect(phases.ofKey('app/x')?.phase).toBe('passthrough');
   return open(register)[0].rules;
 }
@@ -51,7 +51,7 @@ test('a gateway that was told of a panic makes its step, where nobody else did',
   const phases = new ReplicaPhases(() =>
     panicked.over({ rules: phaseRules(gateway.view), source: undefined }),
   );
-  panicHere(phases, panicked, '');
+  panicLocally(phases, panicked, '');
   jest.useFakeTimers();
   const stop = finishPanics(gateway, phases, panicked);
   await jest.advanceTimersByTimeAsync(10_000);

@@ -5,7 +5,7 @@ import {
   type Plan,
   type PlanProgress,
 } from '../../../migration/operators/plan.ts';
-import { missingRights } from '../../../migration/reverse/rights.ts';
+import { missingRights } from '../../../migration/reverse/permissions.ts';
 import { SourceProxy } from '../../../migration/consul/proxy/source-proxy.ts';
 import {
   consulOver,
@@ -37,7 +37,7 @@ describeRealConsul('a plan of a migration', () => {
   });
   afterAll(() => consul.stop());
 
-  /** With all rights, since requests without a token have those of the agent's default token. */
+  /** With all permissions, since requests without a token have those of the agent's default token. */
   async function order<T>(path: string, body: object): Promise<T> {
     const answer = await fetch(`${consul.url}${path}`, { method: 'PUT', body: JSON.stringify(body) });
     return (await answer.json()) as T;
@@ -99,7 +99,7 @@ describeRealConsul('a plan of a migration', () => {
     expect(JSON.stringify(redacted)).toContain('grapevine migrate finish');
   });
 
-  test('says which rights the rollback of keys and of the catalog lacks', async () => {
+  test('says which permissions the rollback of keys and of the catalog lacks', async () => {
     const rules = ((await plan()).needs ?? []).map(({ what }) => what).join('\n');
     expect(rules).toContain('service_prefix "" { policy = "write" }');
     expect(rules).not.toContain('node_prefix');
@@ -117,7 +117,7 @@ describeRealConsul('a plan of a migration', () => {
     proxy.close();
   });
 
-  test('asks for no rights where Consul has no ACLs', async () => {
+  test('asks for no permissions where Consul has no ACLs', async () => {
     const open = await startRealConsul();
     const proxy = new SourceProxy(new LiveGateway(), sourceSettings(open.url));
     expect(await missingRights(consulOver(proxy), 'catalog', '')).toEqual([]);

@@ -98,7 +98,7 @@ export class ReplicationFixture {
       settings,
       copier: {
         isHereOf: this,
-        get isHere(): boolean {
+        get isThisGateway(): boolean {
           return this.isHereOf.isRunner;
         },
         nodeName: 'gateway',

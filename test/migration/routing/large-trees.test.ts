@@ -4,7 +4,7 @@ import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
 import { deleteInParts, relay } from '../../../migration/dual-write/relay.ts';
 import { ListMerge } from '../../../migration/routing/merge-list.ts';
 import { ownReplyOf } from '../../../migration/routing/replies.ts';
-import { namesHere } from '../../../migration/ports/names-here.ts';
+import { localKeyNames } from '../../../migration/ports/local-keys.ts';
 import { kvRecord } from '../../../migration/consul/rules/kv-record.ts';
 import { put } from '../../node/machine.ts';
 import { withShortSlices } from '../../support/counting-scheduler.ts';
@@ -51,12 +51,12 @@ test.each(['recurse', 'recurse&pretty', 'keys', 'keys&separator=/'])(
           return isHere(key);
         });
         const body = await text(merge.body([source], here.store, new AbortController().signal));
-        return { body, indexHere: merge.indexHere };
+        return { body, gatewayIndex: merge.gatewayIndex };
       },
       (turn) => here.step(put(`t/4/later-${turn}`, 'later')),
     );
     expect(result.body === expected.body).toBe(true);
-    expect(result.indexHere).toBe(here.evaluate(kvRoutes, `/v1/kv/${keys.at(-1)}`).index);
+    expect(result.gatewayIndex).toBe(here.evaluate(kvRoutes, `/v1/kv/${keys.at(-1)}`).index);
     expect(mostInATurn).toBeLessThan(keys.length / 4);
   },
 );
@@ -107,7 +107,7 @@ test.each([
     relay(gateway, phases, part, asked).finally(() => happen(phases)),
   );
   expect(problem).toContain(why);
-  expect(await namesHere(gateway.view, 't/')).toHaveLength(keys.length - 64);
+  expect(await localKeyNames(gateway.view, 't/')).toHaveLength(keys.length - 64);
 });
 
 test('a list that waited at Consul is answered here in pieces', async () => {

@@ -12,7 +12,7 @@ test.each(seeds)(
   async (seed) => {
     const { problems, answers } = await runAclSeed(seed);
     expect(problems.slice(0, 5)).toEqual([]);
-    expect(answers.rights).toBeGreaterThan(100);
+    expect(answers.permissions).toBeGreaterThan(100);
   },
   testMsMax,
 );

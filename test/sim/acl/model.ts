@@ -37,7 +37,7 @@ export const keys = ['acl/a', 'acl/a/x', 'acl/ab', 'acl/b'];
 export const notFound = 'ACL not found';
 
 /** What a client finds out that it may do, as one text. */
-export function rightsText(
+export function permissionsText(
   read: readonly string[],
   listed: readonly string[],
   written: readonly string[],
@@ -57,7 +57,7 @@ export function isExplained(answer: string, token: Entry, knows: Knows, fallback
       const read = keys.filter((key) => levelOf(rules, key, fallback) !== 'deny');
       return (
         answer ===
-        rightsText(
+        permissionsText(
           read,
           read,
           keys.filter((key) => levelOf(rules, key, fallback) === 'write'),

@@ -41,7 +41,7 @@ export const aclMutations: Readonly<Record<string, AclMutation>> = {
         return real.call(this).then((problem) => (problem?.includes('in time') ? undefined : problem));
       },
   ),
-  'rights are kept after their policy has changed': replacing(
+  'permissions are kept after their policy has changed': replacing(
     FleetAccess.prototype,
     'touch',
     (real) =>

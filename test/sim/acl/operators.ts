@@ -66,7 +66,7 @@ export class Operators {
     ])();
   }
 
-  /** With all rights; undefined: it was not answered 200. */
+  /** With all permissions; undefined: it was not answered 200. */
   async ask(
     at: AclProcess,
     method: Method,

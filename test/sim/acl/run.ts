@@ -12,7 +12,7 @@ import { Nemesis } from '../lib/nemesis.ts';
 import { planOf, type FaultKind } from '../lib/plan.ts';
 import { Rng } from '../lib/rng.ts';
 import { VirtualTime } from '../lib/virtual-time.ts';
-import { isExplained, keys, rightsText, type Entry, type Knows } from './model.ts';
+import { isExplained, keys, permissionsText, type Entry, type Knows } from './model.ts';
 import { nameOf, Operators } from './operators.ts';
 import { AclProcess } from './process.ts';
 
@@ -26,8 +26,8 @@ export interface AclMutation extends Pick<Mutation, 'install' | 'machine'> {
 
 export interface AclResult {
   readonly problems: readonly string[];
-  /** How many answers had rights, refused a token, or said that nobody can tell. */
-  readonly answers: Readonly<Record<'rights' | 'refused' | 'unavailable', number>>;
+  /** How many answers had permissions, refused a token, or said that nobody can tell. */
+  readonly answers: Readonly<Record<'permissions' | 'refused' | 'unavailable', number>>;
 }
 
 /** Takeovers and restored backups are left out: they may lose acknowledged writes. */
@@ -70,7 +70,7 @@ class AclRun {
   readonly #processes = new Map<SimGateway, AclProcess>();
   readonly #firstStartMs = new Map<string, number>();
   readonly #problems: string[] = [];
-  readonly #answers = { rights: 0, refused: 0, unavailable: 0 };
+  readonly #answers = { permissions: 0, refused: 0, unavailable: 0 };
 
   constructor(seed: string, mutation: AclMutation) {
     const rng = new Rng(seed);
@@ -191,7 +191,7 @@ class AclRun {
     const knows: Knows = ({ isLogin }, { gateway, doneMs }) =>
       isSettled || gateway === name ? doneMs <= nowMs : !isLogin && doneMs < heardMs;
     at.run(async () => {
-      const answer = await this.#rightsAt(at, token.secret);
+      const answer = await this.#permissionsAt(at, token.secret);
       const fallback = this.#defaultPolicy === 'allow' ? 'write' : 'deny';
       if (answer === undefined ? !isSettled : isExplained(answer, token, knows, fallback)) return;
       const writes = token.writes.map(
@@ -205,10 +205,10 @@ class AclRun {
   }
 
   /** Undefined: the gateway says that it cannot tell. */
-  async #rightsAt(at: AclProcess, secret: string): Promise<string | undefined> {
+  async #permissionsAt(at: AclProcess, secret: string): Promise<string | undefined> {
     const caller = await at.callerOf(secret);
     const { status, text } = await at.answer(caller, 'GET', '/v1/kv/acl/?keys');
-    this.#answers[status === 500 ? 'unavailable' : status === 403 ? 'refused' : 'rights'] += 1;
+    this.#answers[status === 500 ? 'unavailable' : status === 403 ? 'refused' : 'permissions'] += 1;
     if (status === 500) return undefined;
     if (status === 403) return text;
     const [reads = [], writes = []] = await Promise.all(
@@ -219,7 +219,11 @@ class AclRun {
     if ([...reads, ...writes].includes(500)) return undefined;
     const allowed = (statuses: readonly number[]): readonly string[] =>
       keys.filter((_, i) => statuses[i] === 200);
-    return rightsText(allowed(reads), status === 200 ? (JSON.parse(text) as string[]) : [], allowed(writes));
+    return permissionsText(
+      allowed(reads),
+      status === 200 ? (JSON.parse(text) as string[]) : [],
+      allowed(writes),
+    );
   }
 
   /** Starts access control beside a machine that is about to start. */

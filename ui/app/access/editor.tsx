@@ -4,7 +4,7 @@ import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 import { go } from '../place.ts';
-import { useMayWrite } from '../rights.ts';
+import { useMayWrite } from '../permissions.ts';
 import { token } from '../token.ts';
 import { mayDropUnsaved, useUnsaved } from '../unsaved.ts';
 import { useWrite } from '../write.ts';

@@ -2,7 +2,7 @@ import type { HeldSession } from '../consul.ts';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { WriteDialog } from '../parts/write-dialog.tsx';
-import { useRights } from '../rights.ts';
+import { useGatewayFacts } from '../permissions.ts';
 import { token } from '../token.ts';
 import { Names } from '../parts/names.tsx';
 import { isIncomplete, unlistedLocks, useSessions } from './sessions.ts';
@@ -55,7 +55,7 @@ export function EndSession({ id, onClose }: { readonly id: string; readonly onCl
 }
 
 function Consequences({ session: { Keys, Behavior } }: { readonly session: HeldSession }) {
-  const mayHide = useRights().deniesByDefault || token.get() !== '';
+  const mayHide = useGatewayFacts().deniesByDefault || token.get() !== '';
   const deletes = Behavior === 'delete';
   return (
     <>

@@ -6,7 +6,7 @@ import { Dialog } from '../parts/dialog.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { Names } from '../parts/names.tsx';
 import { visible, visibleLines } from '../parts/text.ts';
-import { usePermissions } from '../rights.ts';
+import { usePermissions } from '../permissions.ts';
 import { token } from '../token.ts';
 import { isRewritten, keyPath, readable } from '../value.ts';
 import { conflict } from '../write.ts';

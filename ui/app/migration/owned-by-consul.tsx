@@ -1,5 +1,5 @@
 import { useLive } from '../live.ts';
-import { useRights } from '../rights.ts';
+import { useGatewayFacts } from '../permissions.ts';
 import { ruleName } from './format.ts';
 import { phases, readStatus } from './status.ts';
 
@@ -10,7 +10,7 @@ const namesOf = (rules: readonly Parameters<typeof ruleName>[0][]): string =>
 
 /** Stands above the zones, whose owners take writes only from the cutover on. */
 export function OwnedByConsul() {
-  const { migrates } = useRights();
+  const { migrates } = useGatewayFacts();
   const { value } = useLive<unknown>(migrates ? '/v1/grapevine/migration/status' : undefined);
   const rules = value === undefined ? [] : readStatus(value).rules.filter(({ ofRehearsal }) => !ofRehearsal);
   const consuls = rules.filter(({ phase }) => phase < phases.indexOf('cutover'));

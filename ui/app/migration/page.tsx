@@ -7,7 +7,7 @@ import { visible } from '../parts/text.ts';
 import { WriteFailure } from '../parts/write-dialog.tsx';
 import { failureText, useWrite } from '../write.ts';
 import { ruleName } from './format.ts';
-import { useMayWrite, useRights } from '../rights.ts';
+import { useMayWrite, useGatewayFacts } from '../permissions.ts';
 import type { DialogProps } from './confirm.tsx';
 import { ContestedDialog } from './contested-dialog.tsx';
 import { AllowDeletesDialog, PanicDialog, PauseDialog, RehearseDialog } from './copying-dialogs.tsx';
@@ -47,7 +47,7 @@ export function MigrationPage() {
   );
   const history = useHistory(view, statusEveryMs);
   const { entries, log } = usePageLog(view);
-  const { write } = useRights();
+  const { write } = useGatewayFacts();
   const mayCommand = useMayWrite('operator');
   const [dialog, setDialog] = useState<(props: DialogProps) => ComponentChildren>();
   const open = (make: (props: DialogProps) => ComponentChildren): void => setDialog(() => make);

@@ -170,7 +170,7 @@ function Progress({ rule: { tail } }: { readonly rule: Rule }) {
 function Figures({ rule, checks, history }: RuleProps) {
   const { tail, repairs, reverse } = rule;
   const key = ruleKey(rule);
-  const isHere = phases[rule.phase] === 'cutover';
+  const isCutOver = phases[rule.phase] === 'cutover';
   return (
     <dl class="figures">
       {tail?.backfilled === true && (
@@ -199,7 +199,7 @@ function Figures({ rule, checks, history }: RuleProps) {
           more={`oldest ${duration(repairs.oldestMs)}`}
         />
       )}
-      {reverse !== null && (isHere || reverse.pending > 0) && (
+      {reverse !== null && (isCutOver || reverse.pending > 0) && (
         <>
           <Fact
             name="Reverse replication backlog"

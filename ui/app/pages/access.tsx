@@ -8,7 +8,7 @@ import { Loaded } from '../parts/loaded.tsx';
 import { Tags } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
 import { go } from '../place.ts';
-import { useMayWrite } from '../rights.ts';
+import { useMayWrite } from '../permissions.ts';
 
 /** `name`: `tokens`, `policies` or `roles`, and below that an id or `new`. */
 export function AccessPage({ name }: { readonly name: string }) {

@@ -11,7 +11,7 @@ import { Loaded } from '../parts/loaded.tsx';
 import { MetaList } from '../parts/meta.tsx';
 import { visible } from '../parts/text.ts';
 import { go, shownDatacenter } from '../place.ts';
-import { useMay, useMayWrite, useRights } from '../rights.ts';
+import { useMay, useMayWrite, useGatewayFacts } from '../permissions.ts';
 import { escapedPath, folderOf, keyPath, readable } from '../value.ts';
 import { KeyHeading } from './keys.tsx';
 import { Download } from '../keys/download.tsx';
@@ -23,7 +23,7 @@ import { useUnsaved } from '../unsaved.ts';
 export function KeyPage({ name }: { readonly name: string }) {
   const entry = useLive<readonly [KeyEntry]>(keyPath(name));
   const home = useHome(name);
-  const { write } = useRights();
+  const { write } = useGatewayFacts();
   const mayWrite = useMay('key', 'write', name);
   const [draft, setDraft] = useState<Draft>();
   useUnsaved(draft !== undefined);

@@ -8,7 +8,7 @@ import { List, Search } from '../parts/list.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { shownDatacenter, useParameter } from '../place.ts';
-import { useMay, useRights } from '../rights.ts';
+import { useMay, useGatewayFacts } from '../permissions.ts';
 import { keyPath } from '../value.ts';
 import { RecentChanges } from '../keys/history.tsx';
 
@@ -17,7 +17,7 @@ export function KeysPage({ prefix }: { readonly prefix: string }) {
   const [search, setSearch] = useParameter('filter');
   const [isCreating, setCreating] = useState(false);
   const [isDeleting, setDeleting] = useState(false);
-  const { write } = useRights();
+  const { write } = useGatewayFacts();
   const mayDelete = useMay('key', 'write-prefix', prefix);
   // A token may be allowed only some names of a folder.
   const mayCreate = useMay('key', 'write', prefix + search);

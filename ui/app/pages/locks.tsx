@@ -7,7 +7,7 @@ import { List, Search } from '../parts/list.tsx';
 import { Loaded, Trouble } from '../parts/loaded.tsx';
 import { visible } from '../parts/text.ts';
 import { useParameter } from '../place.ts';
-import { usePermissions, useRights } from '../rights.ts';
+import { usePermissions, useGatewayFacts } from '../permissions.ts';
 
 export function LocksPage() {
   const { sessions, hasUnlisted, locked, readAllKeys } = useSessions();
@@ -58,7 +58,7 @@ function Sessions(props: {
   readonly onEnd: (id: string) => void;
 }) {
   const { all, search, onEnd } = props;
-  const { write } = useRights();
+  const { write } = useGatewayFacts();
   const matches = ({ Keys, Name, Session, Node }: HeldSession): boolean =>
     [...Keys, Name, Session, Node].some((text) => text.toLowerCase().includes(search.toLowerCase()));
   const rows = all.filter(matches).toSorted((a, b) => b.Keys.length - a.Keys.length);

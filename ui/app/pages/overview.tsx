@@ -8,7 +8,7 @@ import { Link } from '../parts/link.tsx';
 import { Loaded } from '../parts/loaded.tsx';
 import { Prose } from '../parts/prose.tsx';
 import { visible, zoneName } from '../parts/text.ts';
-import { useRights } from '../rights.ts';
+import { useGatewayFacts } from '../permissions.ts';
 import type { StatusBody } from '../../../migration/status.ts';
 import { migrationProblems, textsOf, unreadMigration } from '../../../migration/status-troubles.ts';
 import { OwnedByConsul } from '../migration/owned-by-consul.tsx';
@@ -24,7 +24,7 @@ const drawnMax = 12;
 /** The fleet as a picture: each region with its groups, leaders and zones, and what needs attention. */
 export function OverviewPage() {
   const status = useLive<FleetStatus>('/v1/grapevine/status', statusEveryMs);
-  const { migrates } = useRights();
+  const { migrates } = useGatewayFacts();
   const migration = useLive<StatusBody>(migrates ? '/v1/grapevine/migration/status' : undefined);
   const failing = useFailingServices();
   const troubles =

@@ -3,7 +3,7 @@ import { errorText } from '../../../src/kernel/error-text.ts';
 import { askText, type Live } from '../live.ts';
 import { Loaded } from '../parts/loaded.tsx';
 import { base } from '../place.ts';
-import { useMayWrite } from '../rights.ts';
+import { useMayWrite } from '../permissions.ts';
 import { token } from '../token.ts';
 import { useWrite } from '../write.ts';
 import { Field } from '../migration/confirm.tsx';

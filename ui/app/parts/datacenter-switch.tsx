@@ -1,10 +1,10 @@
 import { leaveFor, ownDatacenter as own, type Place, servesOtherDatacenters } from '../place.ts';
-import { useRights } from '../rights.ts';
+import { useGatewayFacts } from '../permissions.ts';
 import { visible } from './text.ts';
 
 /** The datacenter that the pages show, and a way to another one. */
 export function DatacenterSwitch({ place }: { readonly place: Place }) {
-  const { datacenters } = useRights();
+  const { datacenters } = useGatewayFacts();
   const shown = place.datacenter || own;
   const all = [...new Set([own, shown, ...datacenters])].toSorted();
   if (all.length === 1) return <span class="chip">{visible(own)}</span>;

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { useRights } from '../rights.ts';
+import { useGatewayFacts } from '../permissions.ts';
 import { NothingVisible, useNeedsToken } from './token-prompt.tsx';
 import { plural } from '../../../compat/text/format.ts';
 
@@ -61,7 +61,7 @@ export function List<T>(props: {
 
 /** With ACLs an empty list may only mean that the token sees nothing. */
 function Empty({ text }: { readonly text: string }) {
-  const { deniesByDefault } = useRights();
+  const { deniesByDefault } = useGatewayFacts();
   if (useNeedsToken()) return <NothingVisible />;
   return (
     <p class="card">

@@ -1,10 +1,10 @@
 import { useRef, useState } from 'preact/hooks';
-import { useRights } from '../rights.ts';
+import { useGatewayFacts } from '../permissions.ts';
 import { token } from '../token.ts';
 
 export function useNeedsToken(): boolean {
   const secret = token.use();
-  return useRights().deniesByDefault && secret === '';
+  return useGatewayFacts().deniesByDefault && secret === '';
 }
 
 /** Stands in place of an empty list or a refusal while the prompt is shown. */

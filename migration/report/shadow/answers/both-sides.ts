@@ -71,7 +71,7 @@ export class BothSides {
     const answer = await readSource(consul, { path, token, onSend: () => (startMs = clock.monoMs()) });
     const endMs = clock.monoMs();
     if (answer === 'too-large') return this.#tooLarge(at);
-    const normalized = answer && (await this.#normalizedThere(question, answer));
+    const normalized = answer && (await this.#normalizedAtConsul(question, answer));
     if (normalized === undefined) {
       if (!queue.signal.aborted) evidence.failed(at, 'source', clock.fleetMs());
       return undefined;
@@ -86,7 +86,7 @@ export class BothSides {
     const answer = await gatewayReader.read(question.path, caller);
     if (answer === 'too-large') return this.#tooLarge(at);
     const tookMs = clock.monoMs() - startMs;
-    const normalized = answer && (await this.#normalizedHere(question, answer));
+    const normalized = answer && (await this.#normalizedAtGateway(question, answer));
     if (normalized === undefined) evidence.failed(at, 'here', clock.fleetMs());
     else evidence.latency(at, 'here', tookMs);
     return normalized;
@@ -97,18 +97,18 @@ export class BothSides {
   }
 
   /** What this gateway has, whatever the client may see of it. */
-  async #allHere(question: Question): Promise<NormalizedAnswer | undefined> {
+  async #allAtGateway(question: Question): Promise<NormalizedAnswer | undefined> {
     const answer = await this.#options.gatewayReader.read(question.path, unrestricted);
-    return answer === 'too-large' ? undefined : answer && this.#normalizedHere(question, answer);
+    return answer === 'too-large' ? undefined : answer && this.#normalizedAtGateway(question, answer);
   }
 
-  async #normalizedHere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+  async #normalizedAtGateway(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
     const { gatewayVersions, gatewayNodes } = this.#options;
     return scheduler.run(
       'comparing a shadow read',
       normalizeAnswer(question, answer, {
         gatewayNodes: gatewayNodes(),
-        versionHere: (key, index) => gatewayVersions.behindIndex(key, index),
+        gatewayVersion: (key, index) => gatewayVersions.behindIndex(key, index),
       }),
     );
   }
@@ -117,10 +117,10 @@ export class BothSides {
   async #allAtSource(question: Question): Promise<NormalizedAnswer | undefined> {
     const answer = await readSource(this.#options.consul, { path: question.path });
     if (answer === 'too-large') return undefined;
-    return answer && this.#normalizedThere(question, answer);
+    return answer && this.#normalizedAtConsul(question, answer);
   }
 
-  async #normalizedThere(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
+  async #normalizedAtConsul(question: Question, answer: SideAnswer): Promise<NormalizedAnswer | undefined> {
     return scheduler.run(
       'comparing a shadow read',
       normalizeAnswer(question, answer, { gatewayNodes: this.#options.gatewayNodes() }),
@@ -128,18 +128,18 @@ export class BothSides {
   }
 
   /** An entry that only one side shows, and that the other side has but hides from this client, is a difference of kind `access`. */
-  async #withRights(
+  async #withPermissions(
     question: Question,
     verdict: AnswerComparison,
     caller: Caller,
   ): Promise<AnswerComparison> {
     if (verdict.kind !== 'differs') return verdict;
     const kinds = new Set([...verdict.entries.values()].map(({ kind }) => kind));
-    const mayHideHere = kinds.has('missing') && !isUnrestricted(caller);
-    const mayHideThere = kinds.has('extra') && question.token !== this.#options.consul.token;
-    if (!mayHideHere && !mayHideThere) return verdict;
-    const here = mayHideHere ? await this.#allHere(question) : undefined;
-    const there = mayHideThere ? await this.#allAtSource(question) : undefined;
+    const mayGatewayHide = kinds.has('missing') && !isUnrestricted(caller);
+    const mayConsulHide = kinds.has('extra') && question.token !== this.#options.consul.token;
+    if (!mayGatewayHide && !mayConsulHide) return verdict;
+    const here = mayGatewayHide ? await this.#allAtGateway(question) : undefined;
+    const there = mayConsulHide ? await this.#allAtSource(question) : undefined;
     const isHidden = (id: string, { kind }: Difference): boolean =>
       (kind === 'missing' && here?.entries.has(id) === true) ||
       (kind === 'extra' && there?.entries.has(id) === true);
@@ -167,7 +167,7 @@ export class BothSides {
     const after = await this.readSource(question, at);
     if (after === undefined) return undefined;
     const confirmed = await compared(first, here, after);
-    const found = await this.#withRights(question, confirmed, caller);
+    const found = await this.#withPermissions(question, confirmed, caller);
     return { source: after, here, verdict: found, atMs };
   }
 

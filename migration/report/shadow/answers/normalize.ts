@@ -53,7 +53,7 @@ export interface NormalizeContext {
   /** Node names of the fleet's gateways, in lower case. These nodes are left out: they are no copies. */
   readonly gatewayNodes: NodeNames;
   /** For responses of a gateway: Consul's ModifyIndex behind the index that the gateway shows for a key. */
-  readonly versionHere?: (key: string, shownIndex: number) => number | undefined;
+  readonly gatewayVersion?: (key: string, shownIndex: number) => number | undefined;
 }
 
 /** Undefined: the body is not what this endpoint returns, but for instance a proxy's error page. */
@@ -137,7 +137,7 @@ function rawEntry(
   const key = question.key ?? '';
   const { body, index } = answer;
   const content = Buffer.from(body).toString('base64');
-  const version = context.versionHere === undefined ? index : context.versionHere(key, index);
+  const version = context.gatewayVersion === undefined ? index : context.gatewayVersion(key, index);
   return new Map([[key, { ...textEntry(content), version }]]);
 }
 
@@ -167,7 +167,7 @@ function* keyEntries(body: SideAnswer['body'], context: NormalizeContext): Steps
       flags: shownText(flags ?? 0),
       session: typeof session === 'string' ? session : '',
       lockIndex: Number(lockIndex ?? 0),
-      version: context.versionHere === undefined ? index : context.versionHere(name, index),
+      version: context.gatewayVersion === undefined ? index : context.gatewayVersion(name, index),
       length: Math.floor((content.length * 3) / 4),
     });
   });

@@ -67,7 +67,7 @@ export class Arrivals {
   tick(): void {
     const { gateway, phases, copier } = this.#context;
     const nowMs = gateway.clock.monoMs();
-    if (!copier.isHere) return this.#replicatedMs.clear();
+    if (!copier.isThisGateway) return this.#replicatedMs.clear();
     for (const rule of phases.rules) {
       const lag = this.#parts.lagOf?.(rule.of, rule.prefix);
       // The initial copy has no such time. During a pause the last one stays.

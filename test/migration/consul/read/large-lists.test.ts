@@ -1,7 +1,7 @@
 import { describe, expect, test } from '@jest/globals';
 import * as fc from 'fast-check';
 import { routeTable } from '../../../../compat/routes/table.ts';
-import { namesHere } from '../../../../migration/ports/names-here.ts';
+import { localKeyNames } from '../../../../migration/ports/local-keys.ts';
 import { decodedSlices, decodeInSlices } from '../../../../migration/consul/read/decode-in-slices.ts';
 import { decodeNames } from '../../../../migration/consul/read/decode.ts';
 import { mergeNames } from '../../../../migration/consul/read/plan-leaves.ts';
@@ -63,13 +63,13 @@ test('the names of a replica leave out deleted keys, and directories that have n
   const live = sortedUnique(['a/', 'a/x', ...Array.from({ length: 900 }, (_, n) => `a/${n % 3}/${n}`)]);
   for (const key of [...live, 'a/gone/1', 'b']) state.request(routeTable, 'PUT', `/v1/kv/${key}`, 'value');
   state.request(routeTable, 'DELETE', '/v1/kv/a/gone/1');
-  expect(await namesHere(state.store, 'a/')).toEqual(live);
-  expect(await namesHere(state.store, 'a/', '/')).toEqual(['a/', 'a/0/', 'a/1/', 'a/2/', 'a/x']);
+  expect(await localKeyNames(state.store, 'a/')).toEqual(live);
+  expect(await localKeyNames(state.store, 'a/', '/')).toEqual(['a/', 'a/0/', 'a/1/', 'a/2/', 'a/x']);
 });
 
 test('the names of a replica are whole over many pages', async () => {
   const state = new StateFixture();
   const keys = Array.from({ length: 9000 }, (_, n) => `a/${10_000 + n}`);
   for (const key of keys) state.step(put(key, 'x'));
-  expect(await namesHere(state.store, 'a/')).toEqual(keys);
+  expect(await localKeyNames(state.store, 'a/')).toEqual(keys);
 });

@@ -200,7 +200,7 @@ describe('the replication of the catalog', () => {
     await until(() => problem() === undefined, problem);
   });
 
-  test('deletes no entry where the token lost its rights while the catalog was read', async () => {
+  test('deletes no entry where the token lost its permissions while the catalog was read', async () => {
     source.current.selfAnswer = { ...source.current.selfAnswer, aclsEnabled: true };
     for (const name of ['web-1', 'web-2']) register(name, 'web', 80);
     await mirrored();

@@ -21,7 +21,7 @@ describeRealConsul('the replication of the catalog of a Consul that does not say
   afterEach(() => fixture.replication.stop());
   afterAll(() => consul.stop());
 
-  /** With all rights, since requests without a token have those of the agent's default token. */
+  /** With all permissions, since requests without a token have those of the agent's default token. */
   async function order<T>(path: string, body: object): Promise<T> {
     const answer = await fetch(`${consul.url}${path}`, { method: 'PUT', body: JSON.stringify(body) });
     return (await answer.json()) as T;

@@ -123,10 +123,10 @@ export class MirrorModel {
         break;
       case 19:
       case 20:
-        if (!this.#lent) this.#writeHere(key, value);
+        if (!this.#lent) this.#writeAtGateway(key, value);
         break;
       default:
-        if (!this.#lent) this.#writeHere(key, null);
+        if (!this.#lent) this.#writeAtGateway(key, null);
     }
   }
 
@@ -147,7 +147,7 @@ export class MirrorModel {
     this.#term += this.#rules === 'no-new-term' ? -1 : 1;
   }
 
-  #writeHere(key: string, value: string | null): void {
+  #writeAtGateway(key: string, value: string | null): void {
     if (value === null) this.#truth.delete(key);
     else this.#truth.set(key, value);
     this.#clock += 1;

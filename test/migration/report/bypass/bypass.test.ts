@@ -22,7 +22,10 @@ let gateways: readonly MigratingGateway[];
 let marks: string[] = [];
 let parts: readonly BypassPart[];
 /** Opens the part of each gateway. */
-let openParts: readonly ((as: { readonly isHere: boolean; readonly patienceMs: number }) => BypassPart)[];
+let openParts: readonly ((as: {
+  readonly isThisGateway: boolean;
+  readonly patienceMs: number;
+}) => BypassPart)[];
 const names = ['a', 'b', 'c'];
 /** Does not answer. */
 let silent: string | undefined;
@@ -80,13 +83,13 @@ beforeEach(async () => {
       },
     });
     const context = partContext(gateway, migrating.phases, sourceSettings(source.address));
-    return ({ isHere, patienceMs }) =>
+    return ({ isThisGateway, patienceMs }) =>
       openBypass(
         {
           ...context,
           proxy: migrating.proxy,
           consul: migrating.proxy && consulOver(migrating.proxy),
-          copier: { isHere, nodeName: isHere ? names[at] : 'a', onChange: () => () => {} },
+          copier: { isThisGateway, nodeName: isThisGateway ? names[at] : 'a', onChange: () => () => {} },
           evidence: { ...context.evidence, mark: (_what, detail) => void marks.push(detail) },
         },
         {
@@ -101,7 +104,7 @@ beforeEach(async () => {
         },
       );
   });
-  parts = openParts.map((open, at) => open({ isHere: at === 0, patienceMs: 30_000 }));
+  parts = openParts.map((open, at) => open({ isThisGateway: at === 0, patienceMs: 30_000 }));
   marks = [];
   for (const part of parts) part.start();
   await until(() => status().looksAt.length === 1);
@@ -286,7 +289,7 @@ test('what the copier found, or had still to explain, is known to the next copie
   await copier().stop();
   away = 'a';
   silent = undefined;
-  const next = openParts[1]?.({ isHere: true, patienceMs: 100 }) as BypassPart;
+  const next = openParts[1]?.({ isThisGateway: true, patienceMs: 100 }) as BypassPart;
   next.start();
   await until(() => next.bypass('').count === 2);
   expect(next.bypass('').some.map(({ key }) => key)).toEqual(['app/open', 'app/found']);
@@ -338,7 +341,7 @@ test('knows the write of a gateway that is started again just then', async () =>
 /** Starts the copier anew, with little patience. */
 async function impatientCopier(): Promise<void> {
   await copier().stop();
-  parts = [openParts[0]?.({ isHere: true, patienceMs: 100 }) as BypassPart, ...parts.slice(1)];
+  parts = [openParts[0]?.({ isThisGateway: true, patienceMs: 100 }) as BypassPart, ...parts.slice(1)];
   copier().start();
   await until(() => status().looksAt.length === 1);
 }
@@ -433,7 +436,7 @@ test('the next copier does not blame a client for the end of a short lock that w
   await copier().stop();
   away = 'a';
   silent = undefined;
-  const next = openParts[2]?.({ isHere: true, patienceMs: 100 }) as BypassPart;
+  const next = openParts[2]?.({ isThisGateway: true, patienceMs: 100 }) as BypassPart;
   next.start();
   expect(next.status().waiting).toBe(1);
   await until(() => next.status().waiting === 0);

@@ -62,13 +62,17 @@ describe.each<readonly [string, Partial<Sent>, string]>([
   ['a transaction without a permission', txn('set', 'Permission denied'), '"Permission denied"'],
   [
     'fewer instances, from a Consul that does not say so',
-    { path: '/v1/health/service/web', rights: blind },
+    { path: '/v1/health/service/web', permissions: blind },
     'ACLs have filtered',
   ],
-  ['fewer instances in DNS', { path: 'web.service.consul', got: 'ok', rights: blind }, 'ACLs have filtered'],
+  [
+    'fewer instances in DNS',
+    { path: 'web.service.consul', got: 'ok', permissions: blind },
+    'ACLs have filtered',
+  ],
   [
     'no instance, because of ACLs',
-    { path: '/v1/health/service/db', got: 'empty', rights: blind },
+    { path: '/v1/health/service/db', got: 'empty', permissions: blind },
     'an empty answer',
   ],
   ['a watch whose index is always too low', { path: '/v1/kv/app/a?index=5' }, 'without blocking'],
@@ -177,7 +181,7 @@ test.each([
         ...billing,
         path: `/v1/health/service/${name}`,
         got: 'empty',
-        rights: blind,
+        permissions: blind,
         isForDns: true,
         gateway: 0,
       });

@@ -236,9 +236,9 @@ test.each([
     fleet.send(busy, 3000);
     const before = fleet.report('cutover');
     fleet.send(busy, 3000);
-    const shop = { host: '10.0.0.1', token: 'shop', rights: authorizerOf([], 'deny') };
+    const shop = { host: '10.0.0.1', token: 'shop', permissions: authorizerOf([], 'deny') };
     fleet.send(
-      { ...shop, ...(haveChanged && { rights: allowsAll }), path: '/v1/kv/config/shop', got: '200' },
+      { ...shop, ...(haveChanged && { permissions: allowsAll }), path: '/v1/kv/config/shop', got: '200' },
       60,
     );
     fleet.send({ ...shop, path: '/v1/kv/config/defaults', got: '403' }, 60);

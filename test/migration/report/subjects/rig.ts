@@ -36,7 +36,7 @@ export interface Sent {
   /** The body of the request. */
   readonly sent?: string;
   readonly tookMs?: number;
-  readonly rights?: Authorizer;
+  readonly permissions?: Authorizer;
   /** A light agent reads this for a DNS query. */
   readonly isForDns?: boolean;
   readonly gateway?: number;
@@ -130,9 +130,13 @@ export class CountingFleet {
   }
 
   send({ host, token, path, got, body, gateway, ...more }: Sent, times = 1): void {
-    const { headers = [], sent = '', tookMs = 0, rights = allowsAll, isForDns = false } = more;
+    const { headers = [], sent = '', tookMs = 0, permissions = allowsAll, isForDns = false } = more;
     const [url = '', method = 'GET'] = path.split(' ').toReversed();
-    const asked = { token: `secret-${token}`, caller: callerWith(rights, token), body: Buffer.from(sent) };
+    const asked = {
+      token: `secret-${token}`,
+      caller: callerWith(permissions, token),
+      body: Buffer.from(sent),
+    };
     const shares = gateway === undefined ? [0, 1, 2].map((at) => Math.floor((times + at) / 3)) : [times];
     for (const count of shares.filter((each) => each > 0)) {
       const own = must(this.gateways[gateway ?? this.#turn++ % 3]).sink;

@@ -44,7 +44,7 @@ describeRealConsul('the export of the catalog to a real Consul', () => {
     const context = partContext(gateway, phases, settings);
     exported = openCatalogReverseReplication(
       { ...context, consul: consulOver(proxy, settings.token) },
-      { isDecidedHere: (row) => row.term > 0 },
+      { isOwnedByGateways: (row) => row.term > 0 },
     );
   });
   afterEach(async () => {
@@ -380,7 +380,7 @@ describeRealConsul('the export of the catalog to a Consul that refuses some of i
   let gateway: LiveGateway;
   let proxy: SourceProxy;
   let exported: CatalogReverseReplication;
-  /** With all rights, since requests without a token have those of the agent's default token. */
+  /** With all permissions, since requests without a token have those of the agent's default token. */
   const atSource = async (method: string, path: string, body?: object): Promise<unknown> => {
     const answer = await fetch(`${consul.url}${path}`, { method, body: JSON.stringify(body) ?? null });
     return answer.json();
@@ -414,7 +414,7 @@ describeRealConsul('the export of the catalog to a Consul that refuses some of i
     const context = partContext(gateway, new FakePhases(ruleOf('catalog', '', 'passthrough')), settings);
     exported = openCatalogReverseReplication(
       { ...context, consul: consulOver(proxy, settings.token) },
-      { isDecidedHere: (row) => row.term > 0 },
+      { isOwnedByGateways: (row) => row.term > 0 },
     );
     exported.start();
     const register = (Service: object): Promise<unknown> =>

@@ -43,7 +43,7 @@ export function missingRights(
 }
 
 /** The same for registering a node with services of these names. */
-export function missingHostRights(
+export function missingHostPermissions(
   consul: Consul,
   node: string,
   services: readonly string[],
@@ -62,15 +62,18 @@ export function missingHostRights(
 }
 
 /** The same for delivering Consul's events. */
-export function missingEventRights(consul: Consul): Promise<readonly string[] | undefined> {
+export function missingEventPermissions(consul: Consul): Promise<readonly string[] | undefined> {
   return missing(consul, [
     { rule: 'event_prefix "" { policy = "read" }', Resource: 'event', Segment: '', Access: 'read' },
   ]);
 }
 
-async function missing(consul: Consul, rights: readonly Right[]): Promise<readonly string[] | undefined> {
+async function missing(
+  consul: Consul,
+  permissions: readonly Right[],
+): Promise<readonly string[] | undefined> {
   const { requests } = consul;
-  const questions = rights.map(({ Resource, Segment, Access }) => ({ Resource, Segment, Access }));
+  const questions = permissions.map(({ Resource, Segment, Access }) => ({ Resource, Segment, Access }));
   try {
     const answer = await requests.authorize(questions, defaultBounds.other);
     if (answer.kind !== 'answer') return undefined;
@@ -79,13 +82,13 @@ async function missing(consul: Consul, rights: readonly Right[]): Promise<readon
     // A server that has just started, and has no tokens until it has caught up with its log.
     if (answer.status === 403 && bodyText(answer).includes('must be bootstrapped')) return undefined;
     // Consul does not know the token.
-    if (answer.status === 403) return rights.map(({ rule }) => rule);
+    if (answer.status === 403) return permissions.map(({ rule }) => rule);
     // This Consul is too old for the endpoint. Missing permissions then show only during reverse replication.
     if (answer.status === 404 || answer.status === 405) return [];
     if (answer.status !== 200) return undefined;
     const told = decodeObjects(bodyText(answer));
     if (!told.ok) return undefined;
-    return rights.filter((_, i) => told.value[i]?.['Allow'] !== true).map(({ rule }) => rule);
+    return permissions.filter((_, i) => told.value[i]?.['Allow'] !== true).map(({ rule }) => rule);
   } catch (error) {
     if (error instanceof ConnectionError) return undefined;
     throw error;

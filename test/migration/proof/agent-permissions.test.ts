@@ -86,7 +86,7 @@ const plainRule = fc
   .tuple(fc.constantFrom('operator', 'keyring'), fc.constantFrom('deny', 'read', 'write'))
   .map(([kind, policy]) => `${kind} = "${policy}"`);
 
-describeRealConsul('rights at an agent', () => {
+describeRealConsul('permissions at an agent', () => {
   let consul: RealConsul;
   let gateway: GatewayProcess;
 

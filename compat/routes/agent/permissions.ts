@@ -1,7 +1,7 @@
 import type { ServiceRegistration } from '../../agent/registration.ts';
 import type { ApiRequest, Reply } from '../../wire/http.ts';
 import type { AgentRouteContext } from '../context.ts';
-import { lacks, lacksWrite, servicesOf } from '../../acl/rights.ts';
+import { lacks, lacksWrite, servicesOf } from '../../acl/permissions.ts';
 import { isUnrestricted } from '../../acl/access-control.ts';
 
 type Agent = Pick<AgentRouteContext, 'agent' | 'gateway'>;

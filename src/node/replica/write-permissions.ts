@@ -3,12 +3,12 @@ import { creatorTerm, deletionsWin, isCatalog, isInZone, Kind, ownNodeTerm } fro
 import { defaultSourceTerm } from '../../state/migration/mirror.ts';
 import { authorityOf } from '../../state/migration/phases.ts';
 import { sourceIndexOf } from '../../state/migration/source-index.ts';
-import type { WriteRights } from '../../state/write-scope.ts';
+import type { WritePermissions } from '../../state/write-scope.ts';
 import { lends } from '../../state/zones/zones.ts';
 import type { Writer } from './writer.ts';
 
 /** Which registers a writer may write, and with which versions. The result follows later changes of zones and phases. */
-export function rightsOf(writer: Writer): WriteRights {
+export function permissionsOf(writer: Writer): WritePermissions {
   return {
     nodeId: writer.nodeId,
     writerOf: (row) => writer.writerOf(row),

@@ -3,9 +3,9 @@ import type { Caller } from '../acl/access-control.ts';
 import {
   covers,
   describedAuthorizer,
-  describeRights,
+  describePermissions,
   type Authorizer,
-  type RightsDescription,
+  type PermissionsDescription,
 } from '../acl/authorizer.ts';
 import { nameBytes } from '../acl/name-bytes.ts';
 import type { Level } from '../acl/rules.ts';
@@ -22,20 +22,20 @@ const resources = ['agent', 'event', 'node', 'service'] as const;
 /** `bytes`: the length of a prefix; -1 for an exact name. */
 type DigestRule = readonly [resource: string, bytes: number, digest: string, level: Level];
 
-export interface HostRights {
+export interface HostPermissions {
   readonly accessorId: string;
   /** If omitted: the token does not expire. A duration, because the host's clock may be wrong. */
   readonly expiresInMs?: number;
   /** Null: the token may do everything. It has no named rules. */
-  readonly rights: RightsDescription | null;
+  readonly rights: PermissionsDescription | null;
   /** In place of `rights.named`. Left out with null. */
   readonly digests?: readonly DigestRule[];
 }
 
-export function hostRights(caller: Caller, nowMs: number): HostRights {
+export function hostPermissions(caller: Caller, nowMs: number): HostPermissions {
   const { accessorId, expiresMs } = caller;
   const token = { accessorId, ...(expiresMs !== undefined && { expiresInMs: expiresMs - nowMs }) };
-  const all = describeRights(caller.rights);
+  const all = describePermissions(caller.permissions);
   if (all === null) return { ...token, rights: null };
   const rulesOf = (resource: string) => all.named.find(([each]) => each === resource)?.[1] ?? [[], []];
   const digests = resources.flatMap((resource): DigestRule[] => {
@@ -53,7 +53,11 @@ export function hostRights(caller: Caller, nowMs: number): HostRights {
 }
 
 /** Undefined: the token may do everything. */
-export function hostAuthorizer({ accessorId, rights, digests = [] }: HostRights): Authorizer | undefined {
+export function hostAuthorizer({
+  accessorId,
+  rights,
+  digests = [],
+}: HostPermissions): Authorizer | undefined {
   if (rights === null) return undefined;
   const described = describedAuthorizer(rights);
   const rules = new Map(

@@ -3,24 +3,24 @@ import * as fc from 'fast-check';
 import { callerWith } from '../../../compat/acl/access-control.ts';
 import { authorizerOf, type Authorizer } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
-import { hostAuthorizer, hostRights } from '../../../compat/light/host-rights.ts';
+import { hostAuthorizer, hostPermissions } from '../../../compat/light/host-permissions.ts';
 import { must } from '../../../src/kernel/assert.ts';
 
-function rightsOf(text: string, defaultPolicy: 'allow' | 'deny' = 'allow'): Authorizer {
+function permissionsOf(text: string, defaultPolicy: 'allow' | 'deny' = 'allow'): Authorizer {
   const rules = parseRules(text);
   if (!rules.ok) throw new Error(rules.error);
   return authorizerOf([rules.value], defaultPolicy);
 }
 
 test('a rule for half a UTF-8 character covers every name that begins with that byte', () => {
-  const rights = rightsOf(String.raw`key_prefix "a\xc3" { policy = "deny" }`);
-  expect(['aé', 'aü/x', 'ab', 'a€'].map((key) => rights.allows('key', key, 'read'))).toEqual([
+  const permissions = permissionsOf(String.raw`key_prefix "a\xc3" { policy = "deny" }`);
+  expect(['aé', 'aü/x', 'ab', 'a€'].map((key) => permissions.allows('key', key, 'read'))).toEqual([
     false,
     false,
     true,
     true,
   ]);
-  expect(rights.allowsKeyTree('a')).toBe(false);
+  expect(permissions.allowsKeyTree('a')).toBe(false);
 });
 
 test('a light agent gets the verdicts of the gateway', async () => {
@@ -35,12 +35,12 @@ test('a light agent gets the verdicts of the gateway', async () => {
     fc.constantFrom('allow', 'deny'),
     name,
     (rules, policy, asked) => {
-      const rights = rightsOf(
+      const permissions = permissionsOf(
         rules.map(([block, of, level]) => `${block} "${of}" { policy = "${level}" }`).join('\n'),
         policy,
       );
-      const told = hostRights(callerWith(rights, 'accessor'), 0);
-      const isAllowed = rights.allows('service', asked, 'write');
+      const told = hostPermissions(callerWith(permissions, 'accessor'), 0);
+      const isAllowed = permissions.allows('service', asked, 'write');
       expect(must(hostAuthorizer(told)).allows('service', asked, 'write')).toBe(isAllowed);
     },
   );
@@ -48,8 +48,10 @@ test('a light agent gets the verdicts of the gateway', async () => {
 });
 
 test('the response names no key or service of the rules, and tells when the token expires', () => {
-  const rights = rightsOf('key "payroll" { policy = "deny" } service "payroll" { policy = "deny" }');
-  const told = hostRights(callerWith(rights, 'accessor', 5000), 1000);
+  const permissions = permissionsOf(
+    'key "payroll" { policy = "deny" } service "payroll" { policy = "deny" }',
+  );
+  const told = hostPermissions(callerWith(permissions, 'accessor', 5000), 1000);
   expect(JSON.stringify(told)).not.toContain('payroll');
   expect(told.expiresInMs).toBe(4000);
 });

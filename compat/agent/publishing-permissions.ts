@@ -1,6 +1,6 @@
 import type { Logger } from '../../src/kernel/logger.ts';
 import type { CatalogCommand } from '../../src/state/catalog/catalog.ts';
-import type { Standing, StandingOf } from '../acl/registration-rights.ts';
+import type { Standing, StandingOf } from '../acl/registration-permissions.ts';
 import type { LocalCheck, LocalService } from './local-entries.ts';
 import type { LocalState } from './local-state.ts';
 import { serverServiceId } from './own-catalog-entries.ts';
@@ -16,12 +16,12 @@ export interface PublishingOptions {
 }
 
 /** Decides by their tokens which services and checks of the agent may be published in the catalog. */
-export class PublishingRights {
+export class PublishingPermissions {
   readonly #state: LocalState;
   readonly #node: string;
   readonly #options: PublishingOptions;
   /** Something was not published because nobody could tell what its token may do. */
-  awaitsRights = false;
+  awaitsPermissions = false;
 
   constructor(existing: LocalState, node: string, options: PublishingOptions) {
     this.#state = existing;
@@ -40,7 +40,7 @@ export class PublishingRights {
         standings.set(describe(existing).join(' '), await this.standingOf(existing)),
       ),
     );
-    this.awaitsRights = false;
+    this.awaitsPermissions = false;
     return wanted().filter((command) => {
       // A gateway's own entry needs no token, also if a file defines a service with its id.
       if (command.kind !== 'catalog-register' || command.service?.id === serverServiceId) return true;
@@ -73,7 +73,7 @@ export class PublishingRights {
   mayPublish(existing: LocalService | LocalCheck, standing: Standing): boolean {
     if (standing === 'allowed') return true;
     if (standing === 'unknown') {
-      this.awaitsRights = true;
+      this.awaitsPermissions = true;
       return false;
     }
     const [what, id] = describe(existing);

@@ -5,7 +5,7 @@ import { unrestricted, type Caller } from '../acl/access-control.ts';
 import { FleetAccess } from '../acl/fleet-access.ts';
 import { withQuery, type ApiRequest } from '../wire/http.ts';
 
-export interface HomeRightsOptions {
+export interface HomePermissionsOptions {
   readonly view: ReadView;
   /** `HomeFacts.acls` of this datacenter. */
   readonly acls: () => string;
@@ -13,11 +13,11 @@ export interface HomeRightsOptions {
 }
 
 /** What a token may do in another datacenter, worked out at this gateway: by that datacenter's name and default policy. */
-export class HomeRights {
-  readonly #options: HomeRightsOptions;
+export class HomePermissions {
+  readonly #options: HomePermissionsOptions;
   readonly #byHome = new Map<string, FleetAccess>();
 
-  constructor(options: HomeRightsOptions) {
+  constructor(options: HomePermissionsOptions) {
     this.#options = options;
   }
 

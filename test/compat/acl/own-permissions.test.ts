@@ -4,12 +4,12 @@ import * as fc from 'fast-check';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { startGateway } from '../../support/gateway-process.ts';
 import { describeRealConsul, startRealConsul } from '../../support/real-consul.ts';
-import { contents, gist, policyTexts, reads, writes } from './rights-requests.ts';
+import { contents, gist, policyTexts, reads, writes } from './permissions-requests.ts';
 
 const master = '11111111-aaaa-4bbb-8ccc-222222222222';
 const testMsMax = 240_000;
 
-/** How a token gets its rights. */
+/** How a token gets its permissions. */
 const grants = fc.record({
   own: policyTexts,
   ofRole: fc.option(policyTexts),

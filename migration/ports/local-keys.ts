@@ -8,7 +8,7 @@ import { Kind } from '../../src/state/kinds.ts';
 import { keysBelow, rowsInPages } from '../../src/state/scan-rows.ts';
 import type { ReadView } from '../../src/state/store.ts';
 
-export function isLiveHere(view: ReadView, key: string): boolean {
+export function hasLocalKey(view: ReadView, key: string): boolean {
   return (view.get(Kind.kv, key)?.value ?? null) !== null;
 }
 
@@ -16,7 +16,7 @@ export function isLiveHere(view: ReadView, key: string): boolean {
  * The names of the live keys that a replica has below a prefix, in bytewise order. With a separator they are cut behind it, as by
  * `?keys&separator`.
  */
-export async function namesHere(
+export async function localKeyNames(
   view: ReadView,
   prefix: string,
   separator?: string,

@@ -1,6 +1,10 @@
 import { expect, test } from '@jest/globals';
 import type { Consul } from '../../../migration/consul/consul.ts';
-import { missingEventRights, missingHostRights, missingRights } from '../../../migration/reverse/rights.ts';
+import {
+  missingEventPermissions,
+  missingHostPermissions,
+  missingRights,
+} from '../../../migration/reverse/permissions.ts';
 
 function refusing(text: string): Consul {
   const answer = { kind: 'answer', status: 403, body: Buffer.from(text) };
@@ -9,8 +13,8 @@ function refusing(text: string): Consul {
 
 test.each([
   ['reverse replication', (consul: Consul) => missingRights(consul, 'kv', 'app/')],
-  ['a host', (consul: Consul) => missingHostRights(consul, 'web-1', ['web'])],
-  ['events', missingEventRights],
+  ['a host', (consul: Consul) => missingHostPermissions(consul, 'web-1', ['web'])],
+  ['events', missingEventPermissions],
 ])('a Consul that has no tokens yet is not said to lack the permissions for %s', async (_, missing) => {
   const starting =
     'ACL system must be bootstrapped before making any requests that require authorization: ACL not found';

@@ -18,7 +18,7 @@ import {
 } from '../../../src/state/values.ts';
 import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { failure, type Reply } from '../../wire/http.ts';
-import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/rights.ts';
+import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/permissions.ts';
 
 // A write to the catalog needs `write` on what it names, on what it replaces, and on what it refers to. Consul checks only
 // some of these, so in Consul a token for one service can overwrite the check of another by naming its id.

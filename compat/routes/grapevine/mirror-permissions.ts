@@ -12,7 +12,7 @@ import {
 } from '../../../src/state/values.ts';
 import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
 import { failure, type Reply } from '../../wire/http.ts';
-import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/rights.ts';
+import { lacks, lacksWrite, servicesOf, type Written } from '../../acl/permissions.ts';
 
 /** A batch requires `write` on each key, and on the node and the services of each catalog entry that it writes or replaces. */
 export function lacksForRecords(

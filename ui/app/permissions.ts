@@ -5,7 +5,7 @@ import { base } from './place.ts';
 import { token, useStateOfToken } from './token.ts';
 
 /** Whether the gateway takes writes from this browser; ACLs may still refuse one. */
-export interface Rights {
+export interface GatewayFacts {
   readonly node: string;
   readonly write: boolean;
   /** Why it takes none. */
@@ -17,7 +17,7 @@ export interface Rights {
   readonly deniesByDefault: boolean;
 }
 
-const unknown: Rights = {
+const unknown: GatewayFacts = {
   node: '',
   write: false,
   why: null,
@@ -27,28 +27,28 @@ const unknown: Rights = {
 };
 const context = createContext(unknown);
 
-export const RightsProvider = context.Provider;
+export const GatewayFactsProvider = context.Provider;
 
-export const useRights = (): Rights => useContext(context);
+export const useGatewayFacts = (): GatewayFacts => useContext(context);
 
 /** Asks the gateway; for the root of the pages. */
-export function useAskedRights(): Rights {
-  const [rights, setRights] = useState(unknown);
+export function useAskedGatewayFacts(): GatewayFacts {
+  const [facts, setFacts] = useState(unknown);
   useEffect(() => {
     void ask(`${base}rights.json`, { secret: '' }).then((answer) => {
-      if (answer.ok) setRights((before) => ({ ...before, ...(answer.body as Partial<Rights>) }));
+      if (answer.ok) setFacts((before) => ({ ...before, ...(answer.body as Partial<GatewayFacts>) }));
     });
     // It needs no token, and like every response it names the default policy.
     void fetch('/v1/catalog/datacenters')
       .then(async (response) => {
         const deniesByDefault = response.headers.get('X-Consul-Default-Acl-Policy') === 'deny';
         const datacenters = response.ok ? ((await response.json()) as string[]) : [];
-        setRights((before) => ({ ...before, datacenters, deniesByDefault }));
+        setFacts((before) => ({ ...before, datacenters, deniesByDefault }));
       })
       // Each page says by itself that the gateway cannot be reached.
       .catch(() => {});
   }, []);
-  return rights;
+  return facts;
 }
 
 /** Consul takes this many questions in one request. */
@@ -61,7 +61,7 @@ export function usePermissions(
   segments: readonly string[],
 ): ReadonlyMap<string, boolean> {
   const secret = token.use();
-  const { deniesByDefault } = useRights();
+  const { deniesByDefault } = useGatewayFacts();
   const [answers, setAnswers] = useStateOfToken<ReadonlyMap<string, boolean>>();
   const asked = [...new Set(segments)].slice(0, 4 * questionsMax).toSorted();
   // Without a token all pages are offered, so that one can see what a login is good for.
@@ -102,5 +102,5 @@ export function useMay(Resource: string, Access: string, Segment = ''): boolean 
 /** Whether a write is offered: the gateway takes writes from this browser, and the token has the permission. */
 export function useMayWrite(Resource: string, Segment = ''): boolean {
   const isAllowed = useMay(Resource, 'write', Segment);
-  return useRights().write && isAllowed;
+  return useGatewayFacts().write && isAllowed;
 }

@@ -24,7 +24,7 @@ export function standingBy(resolve: (secret: string) => Resolution | Promise<Res
     const judged = (resolution: Resolution): Standing => {
       if (resolution.kind === 'unavailable') return 'unknown';
       const isAllowed =
-        resolution.kind === 'caller' && resolution.caller.rights.allows(resource, name, 'write');
+        resolution.kind === 'caller' && resolution.caller.permissions.allows(resource, name, 'write');
       return isAllowed ? 'allowed' : 'denied';
     };
     const resolved = resolve(token);

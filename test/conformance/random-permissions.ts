@@ -24,8 +24,8 @@ const rule = fc.oneof(
 );
 const rules = fc.array(rule, { maxLength: 12, size: 'max' });
 
-/** Each action with its sender (null: a token with all rights), and at times with new rules for a policy before it. */
-export const sequenceWithRights = fc.record({
+/** Each action with its sender (null: a token with all permissions), and at times with new rules for a policy before it. */
+export const sequenceWithPermissions = fc.record({
   policies: fc.tuple(rules, rules),
   sent: fc.array(
     fc.record({
@@ -36,20 +36,20 @@ export const sequenceWithRights = fc.record({
     { minLength: 1, maxLength: 25, size: 'max' },
   ),
 });
-type Sequence = typeof sequenceWithRights extends fc.Arbitrary<infer T> ? T : never;
+type Sequence = typeof sequenceWithPermissions extends fc.Arbitrary<infer T> ? T : never;
 
 /** Hashes are of other bytes, and times of the moment. */
 const made = { mask: ['$.Hash', '$.CreateTime'], expect: { status: 200 } };
 /** Stands for a session that its sender was not allowed to create. */
 const noSession = '11111111-2222-3333-4444-666666666666';
 
-export function stepsWithRights(ns: string, { policies, sent }: Sequence): readonly Step[] {
+export function stepsWithPermissions(ns: string, { policies, sent }: Sequence): readonly Step[] {
   const policy = (i: number, lines: readonly string[], Description = ''): object => ({
     Name: `${ns}-${i}`,
     Description,
     Rules: lines.join('\n').replaceAll('%', ns),
   });
-  // When Consul merges two rules for one service, it changes its cached copy of a policy, and so the rights of other tokens. So
+  // When Consul merges two rules for one service, it changes its cached copy of a policy, and so the permissions of other tokens. So
   // the two tokens share no policy, and a change gives each policy a new description, with which Consul parses it again.
   const allWith = (lines: readonly string[]): readonly (readonly string[])[] => [lines, policies[1], lines];
   const Policies = [{ Name: `${ns}-0` }];
@@ -57,7 +57,7 @@ export function stepsWithRights(ns: string, { policies, sent }: Sequence): reado
   const adapt = (steps: readonly Step[], i: number): readonly Step[] => {
     const { by = null, newRules = null } = sent[i] ?? {};
     // A blocking query that is refused has no index to wait with.
-    const keepsAllRights = by === null || steps.some(({ kind }) => kind === 'block');
+    const keepsAllPermissions = by === null || steps.some(({ kind }) => kind === 'block');
     const limited = { headers: { 'X-Consul-Token': `<<${by}>>` }, mayBeDenied: true } as const;
     return [
       ...(newRules === null
@@ -65,7 +65,9 @@ export function stepsWithRights(ns: string, { policies, sent }: Sequence): reado
         : allWith(newRules).map((lines, n) =>
             put(`/v1/acl/policy/<<policy${n}>>`, policy(n, lines, `step ${i}`), made),
           )),
-      ...(keepsAllRights ? steps : steps.map((step) => ({ captureElse: noSession, ...step, ...limited }))),
+      ...(keepsAllPermissions
+        ? steps
+        : steps.map((step) => ({ captureElse: noSession, ...step, ...limited }))),
     ];
   };
   return [

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import * as fc from 'fast-check';
 import { authorityOf, phases, readerOf, type Phase } from '../../../src/state/migration/phases.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
-import { contents, gist, policyTexts, reads, writes } from '../../compat/acl/rights-requests.ts';
+import { contents, gist, policyTexts, reads, writes } from '../../compat/acl/permissions-requests.ts';
 import { FleetProcess, type FleetGateway } from '../../support/fleet-process.ts';
 import { describeRealConsul, startRealConsul, type RealConsul } from '../../support/real-consul.ts';
 import { mostGates } from '../../support/skips.ts';
@@ -16,7 +16,7 @@ const defaultToken = '5b3d5e1c-0000-4000-8000-00000000aaaa';
 /** What the support code of the tests asks without a token. */
 const needed = 'operator = "read" agent_prefix "" { policy = "read" } key "_gw/absent" { policy = "read" }';
 const runsPerPhase = 5;
-/** How long a gateway goes by the rights that it knows. */
+/** How long a gateway goes by the permissions that it knows. */
 const ttlMs = 200;
 
 interface Answer {
@@ -70,7 +70,7 @@ async function namesAt(port: number): Promise<readonly string[]> {
   );
 }
 
-describeRealConsul('rights while a Consul with ACLs is moved', () => {
+describeRealConsul('permissions while a Consul with ACLs is moved', () => {
   let consul: RealConsul;
   let fleet: FleetProcess;
   let policies = 0;
@@ -83,7 +83,7 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
     expect([status, text]).toEqual([200, expect.any(String)]);
     return (JSON.parse(text) as { readonly ID: string }).ID;
   };
-  const setDefaultRights = async (rules: string): Promise<void> => {
+  const setDefaultPermissions = async (rules: string): Promise<void> => {
     const ID = await policyWith(`${rules}\n${needed}`);
     const { text } = await ask(consul.url, 'GET', '/v1/acl/token/self', undefined, defaultToken);
     const { AccessorID } = JSON.parse(text) as { readonly AccessorID: string };
@@ -163,7 +163,7 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
       ...renewals,
     ];
     const property = fc.property(policyTexts, policyTexts, async (text, ofAnybody) => {
-      await setDefaultRights(ofAnybody);
+      await setDefaultPermissions(ofAnybody);
       await new Promise((resolve) => setTimeout(resolve, ttlMs + 20));
       const ID = await policyWith(text);
       const created = await ask(consul.url, 'PUT', '/v1/acl/token', { Policies: [{ ID }] });
@@ -172,11 +172,11 @@ describeRealConsul('rights while a Consul with ACLs is moved', () => {
         const compare = async ([method, path, body]: (typeof requests)[number]): Promise<void> => {
           // A gateway without a source answers only what is decided or read here.
           // Consul answers about sessions until everything is decided here.
-          const isReadHere =
+          const isReadAtGateway =
             method === 'GET' &&
             !path.startsWith('/v1/session/') &&
             (!isOfKeys(path) || path.endsWith('stale'));
-          const side = isReadHere ? readerOf(phase) : authorityOf(phase);
+          const side = isReadAtGateway ? readerOf(phase) : authorityOf(phase);
           const urls = [consul.url, first.agent.url, ...(side === 'here' ? [second.agent.url] : [])];
           const [there, ...here] = await Promise.all(urls.map((url) => ask(url, method, path, body, token)));
           const wanted = shownOf(path, there as Answer);

@@ -5,7 +5,7 @@ import { median } from './percentiles.ts';
 import { wrk } from './wrk.ts';
 import { mostGates } from '../test/support/skips.ts';
 
-// `GRAPEVINE_BENCH_ONLY=rights npm run bench`, and a part of `npm run bench`: what it costs to look at rights. Two gateways have
+// `GRAPEVINE_BENCH_ONLY=permissions npm run bench`, and a part of `npm run bench`: what it costs to look at permissions. Two gateways have
 // taken over all keys, one from a Consul with ACLs, the other from one without, and take turns. The token of the GETs has ten
 // policies. Medians over the rounds; the ratio is taken round by round.
 

@@ -1,6 +1,6 @@
 import type { ServiceValue } from '../../src/state/values.ts';
 import { callerWith, type Caller, type Resolution } from './access-control.ts';
-import { authorizerOf, explicitRights, type Access } from './authorizer.ts';
+import { authorizerOf, explicitPermissions, type Access } from './authorizer.ts';
 import type { NamedResource, PlainResource } from './rules.ts';
 import { failure, type ApiRequest, type Reply } from '../wire/http.ts';
 import type { AgentRouteContext } from '../routes/context.ts';
@@ -63,7 +63,9 @@ export function lacks(
   access: Access,
   name: string,
 ): Reply | undefined {
-  return caller.rights.allows(resource, name, access) ? undefined : denied(caller, resource, access, name);
+  return caller.permissions.allows(resource, name, access)
+    ? undefined
+    : denied(caller, resource, access, name);
 }
 
 /** A node or service that a write changes, replaces or refers to. */
@@ -71,7 +73,7 @@ export type Written = readonly [resource: 'node' | 'service', name: string];
 
 /** Returns a 403 for the first node or service that the caller may not write, or undefined if it may write all. */
 export function lacksWrite(caller: Caller, all: readonly Written[]): Reply | undefined {
-  const first = all.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
+  const first = all.find(([resource, name]) => !caller.permissions.allows(resource, name, 'write'));
   return first && denied(caller, first[0], 'write', first[1]);
 }
 
@@ -103,14 +105,16 @@ export function deniedText({ accessorId }: Caller, resource: string, access: str
 export function needs(resource: PlainResource): Guard {
   return ({ caller, method }) => {
     const access = method === 'GET' ? 'read' : 'write';
-    return caller.rights.allowsPlain(resource, access) ? undefined : denied(caller, resource, access);
+    return caller.permissions.allowsPlain(resource, access) ? undefined : denied(caller, resource, access);
   };
 }
 
 /** The caller as its rules alone make it. It is for what Consul does not give away, which `default_policy = "allow"` must not open. */
 export function withoutDefault(caller: Caller): Caller {
-  const rights = explicitRights(caller.rights);
-  return rights === caller.rights ? caller : { ...caller, ...callerWith(rights, caller.accessorId) };
+  const permissions = explicitPermissions(caller.permissions);
+  return permissions === caller.permissions
+    ? caller
+    : { ...caller, ...callerWith(permissions, caller.accessorId) };
 }
 
 /** Requires that an explicit rule satisfies the guard. */
@@ -131,7 +135,7 @@ export const needsOperator: Guard = needs('operator');
 
 /** Requires `acl:write` for every method. Even saving a snapshot needs it, since a snapshot has every token's secret. */
 export const needsAclWrite: Guard = ({ caller }) =>
-  caller.rights.allowsPlain('acl', 'write') ? undefined : denied(caller, 'acl', 'write');
+  caller.permissions.allowsPlain('acl', 'write') ? undefined : denied(caller, 'acl', 'write');
 
 /** Requires `agent:read` on this gateway's node for GET, and `agent:write` for every other method. */
 export const needsAgent: Guard = ({ caller, method }, { gateway }) =>
@@ -147,7 +151,7 @@ export class Visible {
   }
 
   sees(resource: NamedResource, name: string): boolean {
-    const allowed = this.#caller.rights.allows(resource, name, 'read');
+    const allowed = this.#caller.permissions.allows(resource, name, 'read');
     if (!allowed) this.#hides = true;
     return allowed;
   }
@@ -170,11 +174,11 @@ export class Visible {
 }
 
 /** Whether the caller may read every node and service. Bare ids of instances and checks require this: their service is unknown. */
-export function readsCatalog({ rights }: Caller): boolean {
-  return rights.allowsEvery('node', 'read') && rights.allowsEvery('service', 'read');
+export function readsCatalog({ permissions }: Caller): boolean {
+  return permissions.allowsEvery('node', 'read') && permissions.allowsEvery('service', 'read');
 }
 
 /** Whether the caller may read every key, node and service. */
 export function readsEverything(caller: Caller): boolean {
-  return caller.rights.allowsEvery('key', 'read') && readsCatalog(caller);
+  return caller.permissions.allowsEvery('key', 'read') && readsCatalog(caller);
 }

@@ -4,7 +4,7 @@ import { authorizerOf } from '../../../compat/acl/authorizer.ts';
 import { parseRules } from '../../../compat/acl/rules.ts';
 import { packRequest } from '../../../compat/fleet/datacenter-forwarding.ts';
 import { migrationRoutes } from '../../../compat/routes/grapevine/migration.ts';
-import { needsOperator } from '../../../compat/acl/rights.ts';
+import { needsOperator } from '../../../compat/acl/permissions.ts';
 import type { Route } from '../../../compat/routes/route.ts';
 import { routeTable } from '../../../compat/routes/table.ts';
 import { failure } from '../../../compat/wire/http.ts';
@@ -62,7 +62,7 @@ test('a token that is revoked while its query waits shows nothing more: neither 
   expect([(await others).status, (await others).text]).toEqual([200, '2']);
 });
 
-test('the rights in another datacenter are for that datacenter to look at', async () => {
+test('the permissions in another datacenter are for that datacenter to look at', async () => {
   const forwarded: string[] = [];
   gateway = await new HttpFixture({
     routes: routeTable,

@@ -6,7 +6,7 @@ import { describeRealConsul, startRealConsul } from '../support/real-consul.ts';
 import { untilSettled } from '../support/until-settled.ts';
 import { problemsOf } from './live.ts';
 import { clean, sideOf, startAll } from './sides.ts';
-import { sequenceWithRights, stepsWithRights } from './random-rights.ts';
+import { sequenceWithPermissions, stepsWithPermissions } from './random-permissions.ts';
 import type { Side } from './run-scenario.ts';
 
 // GRAPEVINE_CONFORMANCE_RUNS sets the number of runs, GRAPEVINE_SEED draws other ones.
@@ -35,8 +35,8 @@ describeRealConsul('random sequences of requests with random policies and tokens
       'a gateway gives the answers of a real Consul',
       async () => {
         let run = 0;
-        const answeredAlike = fc.property(sequenceWithRights, async (sequence) => {
-          const steps = stepsWithRights(`run${(run += 1)}`, sequence);
+        const answeredAlike = fc.property(sequenceWithPermissions, async (sequence) => {
+          const steps = stepsWithPermissions(`run${(run += 1)}`, sequence);
           const problems = await problemsOf({ title: 'random', steps }, sides, true);
           // A sender may have made a query whose id it was not allowed to read.
           await Promise.all(sides.map(clean));

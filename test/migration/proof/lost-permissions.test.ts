@@ -13,7 +13,7 @@ const passMsMax = 20_000;
 
 describeRealConsul('a gateway whose token loses the permission to read some keys', () => {
   test('keeps them, and names the problem until the permission is back', async () => {
-    expect(await loseRights()).toEqual([]);
+    expect(await losePermissions()).toEqual([]);
   });
 });
 
@@ -21,7 +21,7 @@ describeRealConsul('a gateway whose token loses the permission to read some keys
  * Takes from the gateways' token the right to read some of the keys. A Consul before 1.12 does not say so: its lists only get
  * shorter. No gateway may delete those keys. Returns what is wrong.
  */
-async function loseRights(): Promise<readonly string[]> {
+async function losePermissions(): Promise<readonly string[]> {
   const acl = { enabled: true, default_policy: 'allow', tokens: { master } };
   const cluster = await SourceCluster.start(1, { config: { acl } });
   let fleet: FleetProcess | undefined;
@@ -92,9 +92,9 @@ async function loseRights(): Promise<readonly string[]> {
       return seen.status !== 200 || (JSON.parse(seen.text) as string[]).length === 0;
     });
     for (let n = 0; n < 5; n++) {
-      await pass(`without rights ${n}`).catch((error: unknown) => problems.push(String(error)));
+      await pass(`without permissions ${n}`).catch((error: unknown) => problems.push(String(error)));
     }
-    await check('without rights');
+    await check('without permissions');
     const troubles = async (): Promise<Troubles> => troublesAt(g1);
     const isTold = ({ status, gate, report }: Troubles): boolean =>
       status.includes(
@@ -116,7 +116,7 @@ async function loseRights(): Promise<readonly string[]> {
       Rules: rules('write'),
     });
     await source.ask('DELETE', '/v1/kv/app/hidden/0');
-    await pass('with rights').catch((error: unknown) => problems.push(String(error)));
+    await pass('with permissions').catch((error: unknown) => problems.push(String(error)));
     await running
       .until(
         'a key that is really deleted goes',
@@ -137,7 +137,7 @@ async function loseRights(): Promise<readonly string[]> {
         },
         passMsMax,
       )
-      .catch(() => problems.push(`with rights again it is told: ${JSON.stringify(told)}`));
+      .catch(() => problems.push(`with permissions again it is told: ${JSON.stringify(told)}`));
     return problems;
   } finally {
     source.close();

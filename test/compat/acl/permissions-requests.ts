@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 
-// What clients with random rights ask, of a catalog and keys that both sides hold.
+// What clients with random permissions ask, of a catalog and keys that both sides hold.
 
 const resource = fc.constantFrom('key', 'node', 'service', 'session');
 const rule = fc.record({

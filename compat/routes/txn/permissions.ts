@@ -2,8 +2,8 @@ import { checkValue, nodeValue, serviceValue } from '../../../src/state/catalog/
 import type { TxnOp, TxnResult } from '../../../src/state/kv/txn.ts';
 import type { ReadView } from '../../../src/state/store.ts';
 import { isUnrestricted, type Caller } from '../../acl/access-control.ts';
-import { ownerOf, writtenByCheck, writtenByNode, writtenByService } from '../catalog/rights.ts';
-import { deniedText, type Written } from '../../acl/rights.ts';
+import { ownerOf, writtenByCheck, writtenByNode, writtenByService } from '../catalog/permissions.ts';
+import { deniedText, type Written } from '../../acl/permissions.ts';
 
 /** Operations that only look at keys without showing them: they need to see the key. All others change it, or might tell of it. */
 const lookingVerbs: readonly string[] = ['check-index', 'check-session'];
@@ -25,12 +25,14 @@ export function txnDenials(
 
 function denialOf(caller: Caller, view: ReadView, op: TxnOp): string | undefined {
   if (showingVerbs.includes(op.verb)) return undefined;
-  const { rights } = caller;
+  const { permissions } = caller;
   switch (op.kind) {
     case 'kv': {
       const access = lookingVerbs.includes(op.verb) ? 'read' : 'write';
       const allowed =
-        op.verb === 'delete-tree' ? rights.allowsKeyTree(op.key) : rights.allows('key', op.key, access);
+        op.verb === 'delete-tree'
+          ? permissions.allowsKeyTree(op.key)
+          : permissions.allows('key', op.key, access);
       return allowed ? undefined : deniedText(caller, 'key', access, op.key);
     }
     case 'node':
@@ -46,26 +48,26 @@ function denialOf(caller: Caller, view: ReadView, op: TxnOp): string | undefined
 }
 
 function lacking(caller: Caller, all: readonly Written[]): string | undefined {
-  const first = all.find(([resource, name]) => !caller.rights.allows(resource, name, 'write'));
+  const first = all.find(([resource, name]) => !caller.permissions.allows(resource, name, 'write'));
   return first && deniedText(caller, first[0], 'write', first[1]);
 }
 
 /** Whether a result is shown: others are missing without a word, as in Consul. */
-export function seesResult({ rights }: Caller, result: TxnResult): boolean {
+export function seesResult({ permissions }: Caller, result: TxnResult): boolean {
   switch (result.kind) {
     case 'kv':
-      return rights.allows('key', result.row.key, 'read');
+      return permissions.allows('key', result.row.key, 'read');
     case 'kv-empty':
-      return rights.allows('key', result.key, 'read');
+      return permissions.allows('key', result.key, 'read');
     case 'node':
-      return rights.allows('node', nodeValue(result.row).node, 'read');
+      return permissions.allows('node', nodeValue(result.row).node, 'read');
     case 'service':
-      return rights.allows('service', serviceValue(result.row).service, 'read');
+      return permissions.allows('service', serviceValue(result.row).service, 'read');
     case 'check': {
       const { serviceName, node } = checkValue(result.row);
       return serviceName === ''
-        ? rights.allows('node', node, 'read')
-        : rights.allows('service', serviceName, 'read');
+        ? permissions.allows('node', node, 'read')
+        : permissions.allows('service', serviceName, 'read');
     }
   }
 }
