@@ -15,7 +15,7 @@ const byPath: readonly (readonly [Priority, RegExp])[] = [
   ['check', /^\/v1\/agent\/check\/(pass|warn|fail|update)\//],
   ['probe', /^\/v1\/(status\/leader|grapevine\/(ready|agents\/(ready|attach|heartbeat)))/],
   ['monitor', /^\/v1\/session\/info\//],
-  ['token', /^\/v1\/(acl\/(token\/self|policy\/|role\/)|grapevine\/agents\/permissions)/],
+  ['token', /^\/v1\/(acl\/(token\/self|policy\/|role\/)|grapevine\/agents\/rights)/],
 ];
 
 /** `url`: a path with its query. */

@@ -29,13 +29,13 @@ export class QueryReverseReplication {
     this.#told = -1;
   }
 
-  /** `isThisGateway`: whether a row was written at the gateways. */
-  async round(isThisGateway: (row: Row) => boolean): Promise<void> {
+  /** `isOwnedByGateways`: whether a row was written at the gateways. */
+  async round(isOwnedByGateways: (row: Row) => boolean): Promise<void> {
     const { view } = this.#context.gateway;
     await takeOverQueries(this.#context.gateway, this.#context.consul);
     const index = view.tableIndex(Kind.preparedQuery);
     if (index === this.#told) return;
-    const own = [...view.range(Kind.preparedQuery, '', undefined)].filter(isThisGateway);
+    const own = [...view.range(Kind.preparedQuery, '', undefined)].filter(isOwnedByGateways);
     if (own.length > 0) {
       const there = await readSourceQueries(this.#context.consul);
       // Deletions go first: another query may have taken the name.

@@ -3,7 +3,7 @@ import { accessControl, authMethod, by, login, mask, template, tokenWith } from 
 
 export const accessLimits: Area = {
   ...accessControl,
-  name: 'Limits of permissions',
+  name: 'Limits of rights',
   scenarios: [
     scenario(
       "a transaction writes no check of a node with a service's right",
