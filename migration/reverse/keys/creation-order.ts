@@ -16,8 +16,8 @@ const folderOf = (key: string): string => key.slice(0, key.lastIndexOf('/') + 1)
 /** The new keys of one batch. */
 export interface Creations {
   readonly choose: BatchBounds['choose'];
-  /** Keys of one rank share a transaction, and a lower rank goes first. */
-  readonly rankOf: (key: string, born: number) => number;
+  /** Takes the CreateIndex of each new key of the batch. Keys of one rank share a transaction, and a lower rank goes first. */
+  readonly ranksOf: (bornByKey: ReadonlyMap<string, number>) => ReadonlyMap<string, number>;
 }
 
 /**
@@ -77,16 +77,14 @@ export class CreationOrder {
     if (this.#behindMs < behindMsMax) {
       const commands = new Set<number>();
       return {
-        rankOf: (_, born) => born,
+        ranksOf: (bornByKey) => bornByKey,
         choose: (_, born) => (commands.add(born).size > creationsPerBatch ? 'stop' : 'take'),
       };
     }
     this.#findFloods(waiting);
     const commandsByFolder = new Map<string, number[]>();
     return {
-      // A key that `choose` has not seen, since it was queued as changed, goes after the older keys of its folder too.
-      rankOf: (key, born) =>
-        1 + (commandsByFolder.get(folderOf(key)) ?? []).filter((each) => each < born).length,
+      ranksOf: (bornByKey) => this.#ranksInFolders(bornByKey),
       choose: (key, born) => {
         const folder = folderOf(key);
         const commands = commandsByFolder.get(folder) ?? [];
@@ -111,6 +109,18 @@ export class CreationOrder {
       this.#behindMs = isAwaited && this.#behindMs >= behindMsMax ? behindMsMax : 0;
       this.#flooded.clear();
     }
+  }
+
+  /** These include keys that `choose` has not seen, since they were queued as changed. */
+  #ranksInFolders(bornByKey: ReadonlyMap<string, number>): ReadonlyMap<string, number> {
+    const folders = Map.groupBy(bornByKey, ([key]) => folderOf(key));
+    const ranks = [...folders].flatMap(([folder, keys]) => {
+      const commands = [...new Set(keys.map(([, born]) => born))].toSorted((a, b) => a - b);
+      return keys.map(
+        ([key, born]) => [key, this.#flooded.has(folder) ? 1 : 1 + commands.indexOf(born)] as const,
+      );
+    });
+    return new Map(ranks);
   }
 
   #findFloods(waiting: Iterable<string>): void {

@@ -537,7 +537,7 @@ export class RuleReverseReplication {
   async #copySome(termCheck: IndexCheck): Promise<void> {
     const { view, clock } = this.#options.gateway;
     const startMs = clock.monoMs();
-    const { choose, rankOf } = this.#order.nextBatch(this.#queue.newKeys());
+    const { choose, ranksOf } = this.#order.nextBatch(this.#queue.newKeys());
     const taken = this.#queue.take(
       { keys: keysPerBatch, bytes: txnValueBytesMax, choose },
       (key) => view.get(Kind.kv, key)?.value?.length ?? 0,
@@ -546,14 +546,21 @@ export class RuleReverseReplication {
     // Keys that did not fit into this batch go next, at once.
     this.#gatherUntilMs = hasLeftKeys ? -Infinity : startMs + gatherMs;
     try {
-      const writes = (await this.#writesOf(taken)).map((write) => {
+      const bornByKey = new Map<string, number>();
+      const unranked = (await this.#writesOf(taken)).map((write) => {
         // A key that Consul lacks may have been queued for another reason, such as a transaction in doubt.
         const born =
           taken.born.get(write.key) ?? (write.index === 0 ? this.#order.bornOf(write.key) : undefined);
         const kept = this.locks.keeping(write);
         // A deletion at Consul would release the keeper's lock, unless the same transaction takes it again.
         const mayDelete = write.index === 0 || kept.ops !== undefined || !this.locks.keeps(write.key);
-        return born !== undefined && mayDelete ? { ...kept, born: rankOf(write.key, born) } : kept;
+        if (born !== undefined && mayDelete) bornByKey.set(write.key, born);
+        return kept;
+      });
+      const ranks = ranksOf(bornByKey);
+      const writes = unranked.map((write) => {
+        const born = ranks.get(write.key);
+        return born === undefined ? write : { ...write, born };
       });
       const isDone = await this.#writeAll(termCheck, writes);
       this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys, this.#isAwaited);

@@ -24,13 +24,14 @@ function backlog(behindMs: number) {
     drain(isAwaited = false): (readonly string[])[] {
       const transactions: (readonly string[])[] = [];
       while (queue.queued > 0) {
-        const { choose, rankOf } = order.nextBatch(queue.newKeys());
+        const { choose, ranksOf } = order.nextBatch(queue.newKeys());
         const taken = queue.take({ keys: 60, bytes: 1000, choose }, () => 1);
+        const ranks = ranksOf(taken.born);
         const writes = taken.keys.map((key) => {
-          const index = taken.born.get(key);
-          return index === undefined
+          const rank = ranks.get(key);
+          return rank === undefined
             ? { key, content: null, index: 5 }
-            : { key, content, index: 0, born: rankOf(key, index) };
+            : { key, content, index: 0, born: rank };
         });
         transactions.push(...transactionsOf(writes).map((some) => some.map(({ key }) => key)));
         taken.done();
@@ -105,12 +106,13 @@ test('during a backlog a deletion waits for earlier new keys, and a deleted new 
   expect([transactions.length, transactions.at(-1)]).toEqual([19, ['done/19', 'done/1', 'todo/2']]);
 });
 
-test('during a backlog a new key that was queued as changed does not overtake older keys of its folder', () => {
+test('during a backlog new keys that were queued as changed keep their order within their folder', () => {
   const order = new CreationOrder(new LiveGateway().view, 100, () => {});
   order.noteBatch(10_000, true);
-  const { choose, rankOf } = order.nextBatch([]);
+  const { choose, ranksOf } = order.nextBatch([]);
   expect([choose('jobs/a', 10), choose('jobs/b', 20)]).toEqual(['take', 'take']);
-  expect([rankOf('jobs/a', 10), rankOf('jobs/b', 20), rankOf('jobs/c', 30)]).toEqual([1, 2, 3]);
+  const born = { 'jobs/a': 10, 'jobs/between': 15, 'jobs/b': 20, 'jobs/c': 30, 'jobs/d': 40 };
+  expect([...ranksOf(new Map(Object.entries(born))).values()]).toEqual([1, 2, 3, 4, 5]);
 });
 
 test('no key is deleted before the new keys of its batch exist, so Consul never lacks an item that a client has moved', () => {
