@@ -233,8 +233,7 @@ export function openAcl(parts: AclParts): Acl {
   const run = async (): Promise<void> => {
     await untilComplete(fleet, store, ownCatchUp, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
-    // What this gateway was told before its restart is among what it has.
-    revocations.note(fleet.members('lan').map(({ facts }) => facts.id));
+    revocations.becameComplete();
     own.becameComplete();
     complete?.();
     // As in Consul, only servers take this setting.

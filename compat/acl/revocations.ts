@@ -10,8 +10,8 @@
 //
 // A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
-// The owner of the root zone is told and asked in any region, because its own log lacks logouts. Other gateways of other regions get
-// the change with the log.
+// The owner of the root zone is told and asked in any region, because its own log lacks logouts. Of a group, a majority must reply.
+// Other gateways of other regions get the change with the log.
 
 import * as z from 'zod/mini';
 import { inTime } from '../../src/kernel/clock.ts';
@@ -21,7 +21,7 @@ import type { LogPosition } from '../../src/node/requests/rpc-messages.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { isLive } from '../fleet/member-status.ts';
-import { rootLeaderId } from '../fleet/root-zone.ts';
+import { rootServers } from '../fleet/root-zone.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import { otherMembers } from './servers.ts';
 
@@ -64,6 +64,7 @@ export class Revocations {
   #checkedMs = -Infinity;
   #asking: Promise<void> | undefined;
   #isSilent = false;
+  #isComplete = false;
 
   constructor(fleet: RevocationsFleet, stopped: AbortSignal) {
     this.#fleet = fleet;
@@ -77,9 +78,10 @@ export class Revocations {
   async tell(writerIds: readonly string[]): Promise<boolean> {
     const { clock, ownerWaitMs } = this.#fleet;
     const dueMs = clock.monoMs() + ownerWaitMs;
-    this.note(writerIds);
+    this.#note(writerIds);
     const told = this.#packed();
-    const toldIds = new Set([this.#fleet.self('lan').facts.id]);
+    const self = this.#fleet.self('lan').facts;
+    const toldIds = new Set([self.id]);
     const isSilent = ({ facts }: MemberView): boolean => hearsRevocations(facts) && !toldIds.has(facts.id);
     const neighbours = this.#neighbours();
     let lastReplyMs: number;
@@ -92,25 +94,38 @@ export class Revocations {
       lastReplyMs = clock.monoMs();
       await Promise.all(neighbours.map(send));
       if (!neighbours.some(isSilent)) return true;
-      const root = this.#rootLeader();
-      if (root !== undefined) await send(root);
+      const root = rootServers(this.#fleet);
+      await Promise.all(root.filter(({ facts }) => facts.region !== self.region).map(send));
       // Until its reply, a gateway may have renewed the trust of one that is silent.
       await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
-      if (root !== undefined && !isSilent(root) && !this.#isQuorum(neighbours.filter(isSilent))) return true;
+      const isRootTold = 2 * root.filter(isSilent).length < root.length;
+      if (isRootTold && !this.#isQuorum(neighbours.filter(isSilent))) return true;
     } while (clock.monoMs() < dueMs);
     return false;
   }
 
   /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as this gateway has them. */
-  note(writerIds: readonly string[]): void {
+  #note(writerIds: readonly string[]): void {
     const rootId = this.#fleet.zones().find(({ prefix }) => prefix === '')?.ownerId;
     for (const { origin, nodeId, contiguous } of this.#fleet.origins())
       if (nodeId === rootId || writerIds.includes(nodeId)) this.#told.set(origin, contiguous);
   }
 
+  /** To be called once this gateway has caught up after its start, and so knows all members. */
+  becameComplete(): void {
+    this.#noteAll();
+    this.#isComplete = true;
+  }
+
+  /** What this gateway was told before its restart is among what it has. */
+  #noteAll(): void {
+    this.#note(this.#fleet.members('lan').map(({ facts }) => facts.id));
+  }
+
   /** Responds to a neighbour that tells or asks. @throws if this replica does not get what it is told */
   async serve(body: Uint8Array, from: string): Promise<Uint8Array> {
     if (!(await this.#fetch(body, from))) throw new Error('it has not received the change of the ACLs');
+    if (!this.#isComplete) this.#noteAll();
     return this.#packed();
   }
 
@@ -182,13 +197,17 @@ export class Revocations {
   /** Resolves to whether this replica has the log of the root zone, and what its owner was told. */
   async #learnFromRoot(): Promise<boolean> {
     const fleet = this.#fleet;
-    const root = this.#rootLeader();
-    if (root === undefined) return false;
-    const [{ kind }, hasLearnt] = await Promise.all([
-      fleet.confirm({ kind: 'key', key: '' }),
-      root.facts.id === fleet.self('lan').facts.id || this.#learnFrom(root),
-    ]);
-    return kind === 'confirmed' && hasLearnt;
+    const root = rootServers(fleet);
+    const confirmation = fleet.confirm({ kind: 'key', key: '' });
+    const hasLearnt = await new Promise<boolean>((resolve) => {
+      let replies = 0;
+      const asked = root.filter(isLive).map(async (server) => {
+        const isSelf = server.facts.id === fleet.self('lan').facts.id;
+        if ((isSelf || (await this.#learnFrom(server))) && 2 * ++replies > root.length) resolve(true);
+      });
+      void Promise.all(asked).then(() => resolve(false));
+    });
+    return hasLearnt && (await confirmation).kind === 'confirmed';
   }
 
   /** Resolves to whether this replica has what that gateway was told. */
@@ -197,11 +216,6 @@ export class Revocations {
     if (!hearsRevocations(member.facts)) return true;
     const told = await this.#call(member, encode([]), this.#fleet.ownerWaitMs);
     return told !== undefined && this.#fetch(told, member.facts.id).catch(() => false);
-  }
-
-  #rootLeader(): MemberView | undefined {
-    const id = rootLeaderId(this.#fleet);
-    return this.#fleet.members('lan').find(({ facts }) => facts.id === id);
   }
 
   /** Servers that have left do not count, so `force-leave` helps also where a group has lost its majority. */

@@ -22,6 +22,13 @@ export function rootLeaderId(fleet: Zones): string | undefined {
   return root.group === undefined ? root.ownerId : root.group.leaderId;
 }
 
+/** The gateway that owns the root zone, or the servers of the group that does, unless they have left. */
+export function rootServers(fleet: Pick<FleetPort, 'zones' | 'members'>): readonly MemberView[] {
+  const root = rootZone(fleet);
+  const ids = root?.group?.seats.map(({ nodeId }) => nodeId) ?? [root?.ownerId];
+  return fleet.members('lan').filter(({ facts, state }) => ids.includes(facts.id) && state !== 'left');
+}
+
 /** The gateways as Consul's endpoints show a cluster. */
 export interface ShownCluster {
   /** The members that have not left. */
