@@ -7,39 +7,22 @@ import { decodeKv } from '../../../src/state/values.ts';
 import type { Zones } from '../../../src/state/zones/zones.ts';
 import type { KvEntry } from '../../consul/read/consul-reader.ts';
 import type { IndexCheck } from '../../consul/write/consul-txn.ts';
-import { isPathSafe } from '../../consul/rules/key-rules.ts';
 import { countUncopied, type UncopiedKeys } from '../../consul/rules/uncopied-keys.ts';
 import type { ContestReason } from '../rules/reverse-action.ts';
-import {
-  dropBatch,
-  dropContested,
-  keepBatch,
-  keepProgress,
-  keepWritten,
-  type Change,
-} from './reverse-store.ts';
+import { dropContested, keepWritten, type Change } from './reverse-store.ts';
 import { CreationOrder } from './creation-order.ts';
 import { KeyQueue, type TakenKeys } from './key-queue.ts';
 import { contentOf, KeyDecisions } from './key-decisions.ts';
-import { batchOf, resolveInDoubt } from './resolve-in-doubt.ts';
 import { SourceLocks, type SourceLocksOptions } from '../../locks/source-locks.ts';
 import { sweepKeys, type SweepResult } from './sweep-keys.ts';
 import { SourceContinuity, Trouble, type SourceContinuityOptions } from './source-continuity.ts';
-import {
-  transactionsOf,
-  txnValueBytesMax,
-  writeLarge,
-  writeTogether,
-  type Write,
-  type WriteOutcome,
-} from './source-writes.ts';
-import { gatewayKey } from '../../consul/rules/gateway-keys.ts';
+import { transactionsOf, txnValueBytesMax, type Write } from './source-writes.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { Task } from '../../../src/kernel/task.ts';
-import { someAtOnce } from '../../ports/some-at-once.ts';
 import type { Consul } from '../../consul/consul.ts';
 import { ReplicatedMark, type Span } from './replicated-mark.ts';
 import { firstProblem, unknownCause, type Cause } from '../../ports/problem.ts';
+import { BatchWriter, type BatchWriterOptions } from './batch-writer.ts';
 
 /** A batch fits into about one transaction. */
 const keysPerBatch = 60;
@@ -57,7 +40,7 @@ export interface RuleReverseOptions
   readonly zones: Zones;
   readonly keysMax: number;
   readonly onContested: (why: ContestReason) => void;
-  readonly count: (what: 'written' | 'removed' | 'batches', by: number) => void;
+  readonly count: BatchWriterOptions['count'];
 }
 
 /** How far reverse replication is. */
@@ -89,6 +72,7 @@ export class RuleReverseReplication {
   readonly #order: CreationOrder;
   readonly #mark: ReplicatedMark;
   readonly locks: SourceLocks;
+  readonly #writer: BatchWriter;
   readonly #abort = new AbortController();
   #wake = (): void => {};
   /** A sweep has put every key that differs into the queue. */
@@ -109,8 +93,6 @@ export class RuleReverseReplication {
   #problem: string | undefined;
   /** Keys that are left out, because Consul takes no request that names them. */
   readonly #unnameable = new Set<string>();
-  /** Keys whose present value Consul refuses for its size. They block a rollback, but no other key. */
-  readonly #oversized = new Set<string>();
   #uncopied = countUncopied([]);
   /** Consul has everything that was written or deleted at the gateways up to this index. */
   replicatedThrough = 0;
@@ -118,7 +100,6 @@ export class RuleReverseReplication {
   #written: { readonly atMs: number; readonly index: number; readonly spans: readonly Span[] } | undefined;
   readonly #task: Task;
   #failures = 0;
-  #nextBatch = 1;
   #warnAgainMs = -Infinity;
   /** Until when changed keys wait for others to share their batch. */
   #gatherUntilMs = -Infinity;
@@ -152,6 +133,15 @@ export class RuleReverseReplication {
       this.#warnOfLostOrder(folder),
     );
     this.locks = new SourceLocks({ ...options, wake: () => this.#wake() });
+    this.#writer = new BatchWriter({
+      ...options,
+      continuity: this.#continuity,
+      decisions: this.#decisions,
+      locks: this.locks,
+      consulNow: () => this.#consul,
+      onInDoubt: (key) => this.#touched(key),
+      onUnnameable: (key) => this.#leaveOut(key),
+    });
   }
 
   get rule(): PhaseRule {
@@ -235,7 +225,7 @@ export class RuleReverseReplication {
     return (
       this.#swept &&
       this.#queue.oldestMs > monoMs &&
-      this.#oversized.size === 0 &&
+      this.#writer.oversized.size === 0 &&
       this.locks.isSettledUpTo(monoMs)
     );
   }
@@ -255,7 +245,11 @@ export class RuleReverseReplication {
         [this.#problem ?? this.#sweepProblem, unknownCause],
         [
           this.#oversizedProblem,
-          { kind: 'refused', names: [...this.#oversized].slice(0, 5), count: this.#oversized.size },
+          {
+            kind: 'refused',
+            names: [...this.#writer.oversized].slice(0, 5),
+            count: this.#writer.oversized.size,
+          },
         ],
       ),
       uncopied: this.#uncopied,
@@ -268,10 +262,10 @@ export class RuleReverseReplication {
   }
 
   get #oversizedProblem(): string | undefined {
-    if (this.#oversized.size === 0) return undefined;
-    const names = [...this.#oversized].slice(0, 5).map((key) => JSON.stringify(key));
+    if (this.#writer.oversized.size === 0) return undefined;
+    const names = [...this.#writer.oversized].slice(0, 5).map((key) => JSON.stringify(key));
     return (
-      `Consul refuses the value of ${names.join(', ')}${this.#oversized.size > 5 ? ' and more keys' : ''} as too large. ` +
+      `Consul refuses the value of ${names.join(', ')}${this.#writer.oversized.size > 5 ? ' and more keys' : ''} as too large. ` +
       'Write a smaller value, or raise limits.kv_max_value_size at Consul and write the key again'
     );
   }
@@ -393,7 +387,7 @@ export class RuleReverseReplication {
   async #round(): Promise<void> {
     await this.#mark.load();
     const termCheck = await this.#continuity.termCheck();
-    await this.#resolveBatch();
+    await this.#writer.resolveInDoubt();
     await this.#moveLocks(termCheck);
     const isDue = !this.locks.isRollingBack && this.#options.gateway.clock.monoMs() >= this.#sweepDueMs;
     if (this.#queue.isHalfEmpty && this.locks.isSettled && (!this.#swept || isDue))
@@ -464,56 +458,14 @@ export class RuleReverseReplication {
     await store.write(...changes);
     const [first, ...others] = transactionsOf(writes);
     // The first transaction writes the progress key, which the others check.
-    if (first !== undefined && (await this.#write(termCheck, first)) && others.length > 0)
-      await this.#writeAtOnce(termCheck, others);
-  }
-
-  /** Sends transactions on different keys in parallel. Transactions that Consul refuses are repeated alone, which deals with the reason. */
-  async #writeAtOnce(termCheck: IndexCheck, transactions: readonly (readonly Write[])[]): Promise<void> {
-    const {
-      gateway,
-      store,
-      rule: { prefix },
-    } = this.#options;
-    const all = transactions.flat();
-    const progress = { key: gatewayKey.progress(gateway.nodeName, prefix), index: store.progress(prefix) };
-    await store.write(keepBatch(prefix, batchOf(this.#batchId(), all)));
-    const indexes = new Map<string, number>();
-    const refused: (readonly Write[])[] = [];
-    await someAtOnce(transactions, async (writes) => {
-      const outcome = await writeTogether(this.#consul, termCheck, progress, writes);
-      if (outcome.kind === 'unknown') throw new Trouble(outcome.why);
-      if (outcome.kind !== 'done') refused.push(writes);
-      else for (const [key, index] of outcome.indexes) indexes.set(key, index);
-    });
-    await this.#finish(
-      all.filter(({ key }) => indexes.has(key)),
-      { kind: 'done', indexes, progress: 0 },
-    );
-    for (const writes of refused) await this.#write(termCheck, writes);
+    if (first !== undefined && (await this.#writer.write(termCheck, first)) && others.length > 0)
+      await this.#writer.writeAtOnce(termCheck, others);
   }
 
   /** The requests of a rollback get the budget first while writes are paused. */
   get #consul(): Consul {
     const { consul } = this.#options;
     return this.locks.areWritesPaused ? (this.#forStep ??= consul.with({ priority: 'step' })) : consul;
-  }
-
-  #batchId(): string {
-    const { gateway, rule } = this.#options;
-    return `${gateway.nodeId}:${rule.term}:${Math.floor(gateway.clock.fleetMs())}:${this.#nextBatch++}`;
-  }
-
-  /** A transaction that was under way when this gateway stopped, or whose response was lost. */
-  async #resolveBatch(): Promise<void> {
-    const { store, rule, consul, gateway } = this.#options;
-    const { prefix } = rule;
-    const batch = store.batch(prefix);
-    if (batch === undefined) return;
-    await this.#continuity.assertUnbroken();
-    const progress = { key: gatewayKey.progress(gateway.nodeName, prefix), index: store.progress(prefix) };
-    await store.write(...(await resolveInDoubt(consul, prefix, progress, batch)), dropBatch(prefix));
-    for (const key of batch.keys) this.#touched(key);
   }
 
   #idle(): Promise<void> {
@@ -562,7 +514,7 @@ export class RuleReverseReplication {
         const born = ranks.get(write.key);
         return born === undefined ? write : { ...write, born };
       });
-      const isDone = await this.#writeAll(termCheck, writes);
+      const isDone = await this.#writer.writeAll(termCheck, writes);
       this.#order.noteBatch(clock.monoMs() - startMs, hasLeftKeys, this.#isAwaited);
       if (!isDone) return taken.failed();
       taken.done();
@@ -590,7 +542,7 @@ export class RuleReverseReplication {
     const changes: Change[] = [];
     const unwritten: string[] = [];
     for (const key of keys) {
-      this.#oversized.delete(key);
+      this.#writer.oversized.delete(key);
       if (!isOwn(key) || this.#unnameable.has(key)) continue;
       const row = gateway.view.get(Kind.kv, key);
       const content = row?.value ? decodeKv(row.value) : null;
@@ -648,100 +600,5 @@ export class RuleReverseReplication {
       { key },
       'not replicated to Consul: it refuses requests that name this key',
     );
-  }
-
-  /** Resolves to false if Consul refuses an operation on a lock. Then not all was written. */
-  async #writeAll(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
-    for (const some of transactionsOf(writes)) if (!(await this.#write(termCheck, some))) return false;
-    return true;
-  }
-
-  async #write(termCheck: IndexCheck, writes: readonly Write[]): Promise<boolean> {
-    const { gateway, store, rule } = this.#options;
-    const [{ prefix }, consul] = [rule, this.#consul];
-    const [first] = writes;
-    if (first?.content && first.ops === undefined && first.content.value.length > txnValueBytesMax) {
-      const write = { ...first, content: first.content };
-      return this.#finish(writes, await writeLarge(consul, termCheck, write));
-    }
-    const id = this.#batchId();
-    await store.write(keepBatch(prefix, batchOf(id, writes)));
-    const progress = {
-      key: gatewayKey.progress(gateway.nodeName, prefix),
-      index: store.progress(prefix),
-      id,
-    };
-    const outcome = await writeTogether(consul, termCheck, progress, writes);
-    if (outcome.kind !== 'too-large') return this.#finish(writes, outcome);
-    // Consul's txn_max_req_len is below its default.
-    await store.write(dropBatch(prefix));
-    if (writes.length > 1) {
-      const half = Math.ceil(writes.length / 2);
-      return (
-        (await this.#write(termCheck, writes.slice(0, half))) && this.#write(termCheck, writes.slice(half))
-      );
-    }
-    if (!first?.content || first.ops !== undefined) return this.#finish(writes, outcome);
-    return this.#finish(writes, await writeLarge(consul, termCheck, { ...first, content: first.content }));
-  }
-
-  /** @throws Trouble where nothing was written: the keys go back into the queue */
-  async #finish(writes: readonly Write[], outcome: WriteOutcome): Promise<boolean> {
-    const { store, rule, termKeys } = this.#options;
-    const { prefix } = rule;
-    // Before the next batch, `resolveInDoubt` finds out whether the transaction was applied.
-    if (outcome.kind === 'unknown') throw new Trouble(outcome.why);
-    if (outcome.kind === 'done') {
-      await store.write(
-        ...[...outcome.indexes].map(([key, index]) => keepWritten(key, index)),
-        ...(outcome.progress > 0 ? [keepProgress(prefix, outcome.progress)] : []),
-        dropBatch(prefix),
-      );
-
-      for (const { key } of writes) this.#oversized.delete(key);
-      this.locks.written(writes);
-      this.#countWrites(writes);
-      return true;
-    }
-    await store.write(dropBatch(prefix));
-    switch (outcome.kind) {
-      case 'changed':
-        await this.#continuity.assertUnbroken();
-        for (const key of outcome.keys) {
-          const change = await this.#decisions.recheck(key);
-          if (change !== undefined) await store.write(change);
-        }
-        throw new Trouble('keys had another index at Consul: checking again');
-      case 'lock-refused':
-        for (const [key, why] of outcome.reasons) this.locks.refused(key, why);
-        return false;
-      case 'term-changed':
-        termKeys.forget(prefix);
-        throw new Trouble('the term key at Consul changed: checking again');
-      case 'source-changed':
-        await this.#continuity.assertUnbroken();
-        throw new Trouble('checking the last write to Consul again');
-      case 'unnameable':
-        // No URL can name these keys, and Consul has now refused them in a transaction too.
-        for (const { key } of writes) if (writes.length === 1 || !isPathSafe(key)) this.#leaveOut(key);
-        throw new Trouble('Consul refuses the name of one of the keys: the others are sent without it');
-      case 'too-large':
-        for (const { key, ops } of writes) {
-          this.#oversized.add(key);
-          if (ops !== undefined)
-            this.locks.refused(key, 'its value does not fit into a transaction of Consul');
-        }
-        return true;
-      case 'trouble':
-        throw new Trouble(outcome.why);
-    }
-  }
-
-  #countWrites(writes: readonly Write[]): void {
-    const { count } = this.#options;
-    const removed = writes.filter(({ content }) => content === null).length;
-    count('batches', 1);
-    count('written', writes.length - removed);
-    count('removed', removed);
   }
 }
