@@ -43,13 +43,30 @@ export const inRestartsOfConsul: Losses = {
     // A leader hands over before its unit starts.
     const begin = 'Starting grapevine-swap.service|new leader elected, stepping down';
     const restarts = (await Promise.all(site.servers.map((each) => spansIn(each, begin, end)))).flat();
-    return (await outsideRestarts(failures, site)).filter(
+    const others = (await outsideRestarts(failures, site)).filter(
       (failure) =>
         !(text.test(failure.why) && meets(failure, restarts)) &&
         !failure.why.endsWith('leadership transfer in progress'),
     );
+    return others.filter((failure) => !isFirstOnDeadConnection(failure, others, restarts));
   },
 };
+
+/**
+ * Consul's agent keeps its connection to a server that has restarted until a request fails on it, and repeats no write. So each
+ * restart can cost each of those agents one write, also when the server runs again.
+ */
+function isFirstOnDeadConnection(
+  failure: Failure,
+  all: readonly Failure[],
+  restarts: readonly Span[],
+): boolean {
+  const alike = all.filter(
+    ({ place, why }) =>
+      place.name === failure.place.name && why === '500 rpc error making call: stream closed',
+  );
+  return restarts.some(({ fromMs }) => alike.find(({ endedMs }) => endedMs >= fromMs) === failure);
+}
 
 /** Also allows what meets the restart of the only gateway. A host then refuses requests at once, as Consul's agent does without a server. */
 export const inRestartOfOnlyGateway: Losses = {
