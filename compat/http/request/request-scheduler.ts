@@ -2,12 +2,14 @@
 //
 // Requests begin only while the round's slice lasts. The rest wait for later rounds, in a queue that is fair among clients.
 // Priority requests have a slice and a queue of their own, and do not wait for new connections to be accepted. Blocking queries
-// have their own too, since one change brings thousands back at once.
+// have their own too, since one change brings thousands back at once. So do the reads behind a host's DNS answers: a resolver gives
+// up after a second or two, and a flood of them must not delay priority requests.
 
 import type { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import { Slice, type EventLoop } from '../../../src/kernel/scheduler.ts';
 import { acceptingLoop, nodeLoop } from '../../../src/runtime/scheduler.ts';
+import { ownReadHeader } from '../../light/protocol.ts';
 import { clientKey } from '../../wire/client-key.ts';
 import { nodeHeader } from '../../wire/http.ts';
 import { priorityOf } from '../../wire/priority-requests.ts';
@@ -20,12 +22,14 @@ export class RequestScheduler {
   readonly #accepting: AcceptingLoop;
   readonly #priority: SlicedQueue;
   readonly #blocking: SlicedQueue;
+  readonly #dns: SlicedQueue;
   readonly #others: SlicedQueue;
 
   constructor(loop = nodeLoop, accepting = acceptingLoop) {
     this.#accepting = accepting;
     this.#priority = new SlicedQueue(loop);
     this.#blocking = new SlicedQueue(accepting);
+    this.#dns = new SlicedQueue(loop);
     this.#others = new SlicedQueue(accepting);
   }
 
@@ -37,8 +41,8 @@ export class RequestScheduler {
   /** Calls `begin` now if this round has room, and otherwise queues it. */
   run({ method = '', url = '', headers, socket }: HttpRequest, token: string, begin: () => void): void {
     const priority = priorityOf(method, url);
-    const queue =
-      priority !== undefined ? this.#priority : url.includes('index=') ? this.#blocking : this.#others;
+    const short = ownReadHeader in headers ? this.#dns : this.#others;
+    const queue = priority !== undefined ? this.#priority : url.includes('index=') ? this.#blocking : short;
     if (queue.tryEnter()) return begin();
     const client = clientKey(
       headers[nodeHeader],

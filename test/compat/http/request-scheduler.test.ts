@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import type { HttpRequest } from '../../../compat/http/exchange.ts';
 import { RequestScheduler } from '../../../compat/http/request/request-scheduler.ts';
+import { ownReadHeader } from '../../../compat/light/protocol.ts';
 import { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
 import { Scheduler, type EventLoop } from '../../../src/kernel/scheduler.ts';
 
@@ -42,6 +43,20 @@ test.each([
   const { begun, send } = busyLoop();
   send(line);
   expect(begun.at(-1)).toBe(line);
+});
+
+test("the reads for a host's DNS wait neither for its other reads nor for new connections, and delay no renewal", () => {
+  const { requestScheduler, begun, send, round } = busyLoop();
+  const forDns = 'GET /v1/health/service/web?stale';
+  for (let n = 0; n < 100; n++) send('GET /v1/kv/a');
+  for (let n = 0; n < 100; n++) send(forDns, 'job', { [ownReadHeader]: '1' });
+  send('PUT /v1/session/renew/id');
+  expect(begun.slice(-2)).toEqual([forDns, 'PUT /v1/session/renew/id']);
+  for (let n = 0; n < 30; n++) {
+    requestScheduler.accepted();
+    round();
+  }
+  expect(begun.filter((line) => line === forDns)).toHaveLength(100);
 });
 
 test.each([
