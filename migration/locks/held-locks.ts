@@ -38,3 +38,8 @@ export function isAtSource(view: ReadView, session: string): boolean {
   const row = getSession(view, session);
   return row !== undefined && sessionValue(row).paired === true;
 }
+
+/** Whether the session has ended. The owner of a key that it holds releases the lock a moment later. */
+export function hasEnded(view: ReadView, session: string): boolean {
+  return view.get(Kind.session, session)?.value === null;
+}

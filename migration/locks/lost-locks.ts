@@ -4,7 +4,14 @@ import { sessionCheckIds, sessionValue } from '../../src/state/sessions/health.t
 import { getSession } from '../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { decodeKv, type SessionValue } from '../../src/state/values.ts';
-import { type HeldLock, isAtSource, lockedBytesMax, locksBelow, locksOfRule } from './held-locks.ts';
+import {
+  hasEnded,
+  type HeldLock,
+  isAtSource,
+  lockedBytesMax,
+  locksBelow,
+  locksOfRule,
+} from './held-locks.ts';
 import { movedSession } from './rules/moved-session.ts';
 import { movingFacts } from './moving-facts.ts';
 import type { PartContext } from '../ports/parts.ts';
@@ -37,7 +44,8 @@ export function lostLocks(
   }
   if (authorityOf(from) === authorityOf(to)) return named([]);
   const held = locksOfRule(context, prefix);
-  if (to !== 'cutover') return named(held.filter(({ session }) => !isAtSource(view, session)));
+  if (to !== 'cutover')
+    return named(held.filter(({ session }) => !isAtSource(view, session) && !hasEnded(view, session)));
   const oversized = named(held.filter(({ key }) => isOversized(view, key)));
   return { ...named([]), oversized };
 }

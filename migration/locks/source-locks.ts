@@ -11,7 +11,7 @@ import { sameContent, type Content } from '../reverse/rules/reverse-action.ts';
 import { DeletedLocks } from './deleted-locks.ts';
 import { Keeper } from './keeper.ts';
 import { dueMsOf, LockRecords, type Progress } from './lock-records.ts';
-import { isAtSource, lockedBytesMax, locksBelow } from './held-locks.ts';
+import { hasEnded, isAtSource, lockedBytesMax, locksBelow } from './held-locks.ts';
 import { Trouble, type SourceContinuityOptions } from '../reverse/keys/source-continuity.ts';
 import type { Write } from '../reverse/keys/source-writes.ts';
 
@@ -131,6 +131,11 @@ export class SourceLocks {
   /** Whether Consul has refused a holder whose session it has ended, which the gateways learn a moment later. */
   get hasEndedHolder(): boolean {
     return this.#refusals().some(({ why }) => why.includes('invalid session'));
+  }
+
+  /** Whether the gateways have yet to release a lock whose session has ended. */
+  get awaitsRelease(): boolean {
+    return this.#locksAtGateways().some(({ session }) => hasEnded(this.#options.gateway.view, session));
   }
 
   get isRollingBack(): boolean {

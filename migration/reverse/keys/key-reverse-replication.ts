@@ -287,6 +287,7 @@ export function openKeyReverseReplication(
     },
     handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
       const one = await runningAt(prefix);
+      await until(gateway.clock, () => !one.locks.awaitsRelease, Math.min(waitMs, twinEndMs));
       one.locks.restore(mayLoseLocks);
       await one.assertUnbroken();
       if (!(await drained(prefix, waitMs)) || running.get(prefix) !== one)

@@ -1,5 +1,6 @@
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { judgeLostLocks, lostLocks, withOversized } from '../../../migration/locks/lost-locks.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 import type { Phase } from '../../../src/state/migration/phases.ts';
 import { SessionTimers } from '../../../src/state/sessions/timers.ts';
 import { topic } from '../../../src/state/topics.ts';
@@ -49,6 +50,21 @@ test.each<[string, Phase, Phase, number, SessionValue]>([
   const phases = new FakePhases(ruleOf('kv', '', from), ruleOf('catalog', '', from));
   const context = partContext(await holding(session), phases, sourceSettings('http://127.0.0.1:1'));
   expect(lostLocks(context, { prefix: '', from, to }).count).toBe(count);
+});
+
+test('a lock whose session has just ended, and which its owner has yet to release, stops no rollback', async () => {
+  const gateway = await holding(twin('db1', '15s'));
+  const get = gateway.view.get.bind(gateway.view);
+  jest.spyOn(gateway.view, 'get').mockImplementation((kind, key) => {
+    const row = get(kind, key);
+    return row && kind === Kind.session ? { ...row, value: null } : row;
+  });
+  const context = partContext(
+    gateway,
+    new FakePhases(ruleOf('kv', '', 'cutover')),
+    sourceSettings('http://127.0.0.1:1'),
+  );
+  expect(lostLocks(context, { prefix: '', from: 'cutover', to: 'local-reads' }).count).toBe(0);
 });
 
 test.each([
