@@ -179,6 +179,14 @@ export class SourceLocks {
     }
   }
 
+  /**
+   * To be called with each key that no client has written at Consul. An earlier leader may have left it with the keeper, whose end
+   * gives it a new index.
+   */
+  sawExpected(key: string, there: Content): void {
+    if (this.keeps(key)) this.#note(key, there, '');
+  }
+
   /** To be called with each key that is about to be replicated. A plain write resets its `LockIndex` at Consul. */
   changed(key: string, here: LockState | undefined): void {
     const { session, lockIndex } = here ?? free;

@@ -559,6 +559,7 @@ export class RuleReverseReplication {
       if (this.#unnameable.has(key)) continue;
       this.locks.saw(key, there ?? undefined);
       const action = this.#decisions.of(key, there);
+      if (there !== null && 'index' in action) this.locks.sawExpected(key, there);
       if (action.kind === 'contested') {
         await this.#continuity.assertUnbroken();
         changes.push(this.#decisions.contested(key, action.why, there));

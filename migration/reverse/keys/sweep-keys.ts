@@ -23,7 +23,7 @@ export interface SweepOptions extends Pick<
   readonly isQueued: (key: string) => boolean;
   /** Called with each key that is to be copied. */
   readonly onDiffering: (key: string, isMissingThere: boolean) => void;
-  readonly locks: Pick<SourceLocks, 'saw' | 'keeps'>;
+  readonly locks: Pick<SourceLocks, 'saw' | 'sawExpected' | 'keeps'>;
   readonly signal: AbortSignal;
 }
 
@@ -64,6 +64,7 @@ export async function sweepKeys(options: SweepOptions): Promise<SweepResult> {
       const isOvertaken = (): boolean =>
         isQueued(key) || store.written(key) !== written || gatewayIndex() !== before;
       const action = decisions.of(key, there ?? null, baseline);
+      if (there !== undefined && 'index' in action) locks.sawExpected(key, there);
       if (action.kind === 'same') {
         if (written === undefined ? options.isInherited(action.index) : written !== action.index)
           changes.push({ change: keepWritten(key, action.index), isOvertaken });

@@ -551,6 +551,30 @@ describeRealConsul('after a cutover', () => {
       expect(new Set(await Promise.all(keys.map(isKept)))).toEqual(new Set([true]));
     });
 
+    test("after a restart the end of the keeper's session contests no free or deleted lock, but a direct write does", async () => {
+      const id = await session();
+      for (const key of ['deleted', 'freed', 'direct']) await lock(key, id, true);
+      await lock('held', await session(), true);
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await gateway.propose({ kind: 'session-destroy', id });
+      for (const key of ['deleted', 'direct']) await remove(key);
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+      await part.stop();
+      part = open();
+      part.start();
+      expect(await part.drained(prefix, 10_000)).toBe(true);
+
+      // As when the server of Consul leaves, on whose node the session is.
+      await fetch(`${consul.url}/v1/session/destroy/${await holder('deleted')}`, { method: 'PUT' });
+      await putThere('direct', 'by a client of Consul');
+      await put('freed', 'new');
+      expect(await part.drained(prefix, 30_000)).toBe(true);
+      await part.sweep(prefix);
+      expect(part.contested(prefix, '', 10).map(({ key }) => key)).toEqual([`${prefix}direct`]);
+      expect(await there('freed')).toBe('new');
+    });
+
     test('a comparison finds no difference in a key that the keeper holds, even if it is deleted here', async () => {
       await lock('leader', await session(), true);
       part.start();
