@@ -211,7 +211,12 @@ export class Site {
       this.#clients.push(made);
       return made;
     };
-    const system = new SystemdHost({ hostname: name, network: namespace });
+    // A real server has cores of its own, and does not wait for the hosts' programs or the operator's commands.
+    const system = new SystemdHost({
+      hostname: name,
+      network: namespace,
+      cpuShare: identity.isServer ? 8 : 1,
+    });
     this.installation.provide(system);
     if (this.#sshKey !== undefined) addSsh(system, this.#sshKey);
     const api = client(identity.isServer ? this.tokens.root : undefined);

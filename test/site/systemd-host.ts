@@ -29,19 +29,25 @@ const masked = ['console-getty', 'ldconfig', 'dbus'].concat(
 export class SystemdHost {
   readonly #place = mkdtempSync(join(tmpdir(), 'grapevine-host-'));
   /** Containers in one control group would take each other's processes for those of their own units. */
-  readonly #groups = ['', 'systemd', 'unified']
+  readonly #groups = ['', 'systemd', 'unified', 'cpu']
     .filter((tree) => existsSync(join('/sys/fs/cgroup', tree, 'cgroup.procs')))
     .map((tree) => join('/sys/fs/cgroup', tree, basename(this.#place)));
   #container: ChildProcess | undefined;
 
   readonly #network: string | undefined;
+  readonly #cpuShare: number;
 
-  /** `network`: the path of a network namespace, in place of this machine's network. */
+  /**
+   * `network`: the path of a network namespace, in place of this machine's network. `cpuShare`: how much CPU it gets while all cores
+   * are busy, as a multiple of what others get.
+   */
   constructor({
     hostname = 'localhost',
     network,
-  }: { readonly hostname?: string; readonly network?: string | undefined } = {}) {
+    cpuShare = 1,
+  }: { readonly hostname?: string; readonly network?: string | undefined; readonly cpuShare?: number } = {}) {
     this.#network = network;
+    this.#cpuShare = cpuShare;
     mkdirSync(join(this.#place, 'changes'));
     for (const path of [
       'usr',
@@ -93,11 +99,17 @@ export class SystemdHost {
   /** Shuts down if it runs. Resolves when all enabled units have started or failed. */
   async boot(): Promise<void> {
     await this.#shutDown();
+    for (const group of this.#groups) {
+      mkdirSync(group, { recursive: true });
+      // The files of version 1 and 2 of control groups, with their defaults.
+      for (const [file, usual] of Object.entries({ 'cpu.shares': 1024, 'cpu.weight': 100 }))
+        if (existsSync(join(group, file))) writeFileSync(join(group, file), String(usual * this.#cpuShare));
+    }
     const container = spawn(
       'sh',
       [
         '-ec',
-        `for group in ${this.#groups.join(' ')}; do mkdir -p $group; echo $$ >$group/cgroup.procs; done; exec "$0" "$@"`,
+        `for group in ${this.#groups.join(' ')}; do echo $$ >$group/cgroup.procs; done; exec "$0" "$@"`,
         'systemd-nspawn',
         ...[
           '--quiet',
