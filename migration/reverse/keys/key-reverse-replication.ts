@@ -287,10 +287,12 @@ export function openKeyReverseReplication(
     },
     handOver: async (prefix, mayLoseLocks, waitMs = handOverMs) => {
       const one = await runningAt(prefix);
-      await until(gateway.clock, () => !one.locks.awaitsRelease, Math.min(waitMs, twinEndMs));
+      // `waitMs` is the rest of the write pause, after which the gateways grant locks again.
+      const endMs = gateway.clock.monoMs() + waitMs;
+      await until(gateway.clock, () => !one.locks.awaitsRelease, waitMs / 4);
       one.locks.restore(mayLoseLocks);
       await one.assertUnbroken();
-      if (!(await drained(prefix, waitMs)) || running.get(prefix) !== one)
+      if (!(await drained(prefix, endMs - gateway.clock.monoMs())) || running.get(prefix) !== one)
         throw new Error('Consul did not get all locks in time');
       one.locks.assertRestored();
     },
