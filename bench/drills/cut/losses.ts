@@ -52,6 +52,9 @@ export const inRestartsOfConsul: Losses = {
   },
 };
 
+/** The clients of a host write several times a second. */
+const firstUseMsMax = 5000;
+
 /**
  * Consul's agent keeps its connection to a server that has restarted until a request fails on it, and repeats no write. So each
  * restart can cost each of those agents one write, also when the server runs again.
@@ -65,7 +68,9 @@ function isFirstOnDeadConnection(
     ({ place, why }) =>
       place.name === failure.place.name && why === '500 rpc error making call: stream closed',
   );
-  return restarts.some(({ fromMs }) => alike.find(({ endedMs }) => endedMs >= fromMs) === failure);
+  const isAfter = ({ fromMs, toMs }: Span): boolean =>
+    failure.beganMs < toMs + firstUseMsMax && alike.find(({ endedMs }) => endedMs >= fromMs) === failure;
+  return failure.place.kind === 'host' && restarts.some(isAfter);
 }
 
 /** Also allows what meets the restart of the only gateway. A host then refuses requests at once, as Consul's agent does without a server. */
