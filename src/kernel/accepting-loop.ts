@@ -1,8 +1,5 @@
 import type { EventLoop } from './scheduler.ts';
 
-/** While connections keep arriving, up to this many rounds in a row only accept them. */
-const acceptingRoundsMax = 64;
-
 /**
  * An event loop for work that can wait while new connections arrive.
  *
@@ -12,12 +9,15 @@ const acceptingRoundsMax = 64;
 export class AcceptingLoop implements EventLoop {
   readonly monoMs: () => number;
   readonly #loop: EventLoop;
+  readonly #roundsMax: number;
   /** Undefined while no connections arrive. */
   #deferred: (() => void)[] | undefined;
   #hasAccepted = false;
   #rounds = 0;
 
-  constructor(loop: EventLoop) {
+  /** While connections keep arriving, up to `roundsMax` rounds in a row only accept them. */
+  constructor(loop: EventLoop, roundsMax = 64) {
+    this.#roundsMax = roundsMax;
     this.#loop = loop;
     this.monoMs = loop.monoMs;
   }
@@ -37,7 +37,7 @@ export class AcceptingLoop implements EventLoop {
   };
 
   readonly #endRound = (): void => {
-    const goesOn = this.#hasAccepted && ++this.#rounds < acceptingRoundsMax;
+    const goesOn = this.#hasAccepted && ++this.#rounds < this.#roundsMax;
     this.#hasAccepted = false;
     if (goesOn) return this.#loop.defer(this.#endRound);
     for (const callback of this.#deferred ?? []) this.#loop.defer(callback);

@@ -5,7 +5,7 @@
 // have their own too, since one change brings thousands back at once. So do the reads behind a host's DNS answers: a resolver gives
 // up after a second or two, and a flood of them must not delay priority requests.
 
-import type { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
+import { AcceptingLoop } from '../../../src/kernel/accepting-loop.ts';
 import { FairQueue } from '../../../src/kernel/fair-queue.ts';
 import { Slice, type EventLoop } from '../../../src/kernel/scheduler.ts';
 import { acceptingLoop, nodeLoop } from '../../../src/runtime/scheduler.ts';
@@ -17,31 +17,34 @@ import type { HttpRequest } from '../exchange.ts';
 
 /** The count also bounds the work that a request causes in later rounds. */
 const [sliceMs, sliceRequests] = [4, 256];
+/** While connections arrive, the reads for DNS get one round in so many. */
+const dnsRounds = 8;
 
 export class RequestScheduler {
-  readonly #accepting: AcceptingLoop;
+  readonly #accepting: readonly AcceptingLoop[];
   readonly #priority: SlicedQueue;
   readonly #blocking: SlicedQueue;
   readonly #dns: SlicedQueue;
   readonly #others: SlicedQueue;
 
   constructor(loop = nodeLoop, accepting = acceptingLoop) {
-    this.#accepting = accepting;
+    const forDns = new AcceptingLoop(loop, dnsRounds);
+    this.#accepting = [accepting, forDns];
     this.#priority = new SlicedQueue(loop);
     this.#blocking = new SlicedQueue(accepting);
-    this.#dns = new SlicedQueue(loop);
+    this.#dns = new SlicedQueue(forDns);
     this.#others = new SlicedQueue(accepting);
   }
 
   /** To be called for each new connection, since more may be waiting behind it. */
   accepted(): void {
-    this.#accepting.accepted();
+    for (const each of this.#accepting) each.accepted();
   }
 
   /** Calls `begin` now if this round has room, and otherwise queues it. */
   run({ method = '', url = '', headers, socket }: HttpRequest, token: string, begin: () => void): void {
     const priority = priorityOf(method, url);
-    const short = ownReadHeader in headers ? this.#dns : this.#others;
+    const short = method === 'GET' && ownReadHeader in headers ? this.#dns : this.#others;
     const queue = priority !== undefined ? this.#priority : url.includes('index=') ? this.#blocking : short;
     if (queue.tryEnter()) return begin();
     const client = clientKey(

@@ -45,18 +45,20 @@ test.each([
   expect(begun.at(-1)).toBe(line);
 });
 
-test("the reads for a host's DNS wait neither for its other reads nor for new connections, and delay no renewal", () => {
+test("the reads for a host's DNS do not wait for its other reads, and leave most rounds to new connections", () => {
   const { requestScheduler, begun, send, round } = busyLoop();
   const forDns = 'GET /v1/health/service/web?stale';
   for (let n = 0; n < 100; n++) send('GET /v1/kv/a');
   for (let n = 0; n < 100; n++) send(forDns, 'job', { [ownReadHeader]: '1' });
   send('PUT /v1/session/renew/id');
   expect(begun.slice(-2)).toEqual([forDns, 'PUT /v1/session/renew/id']);
-  for (let n = 0; n < 30; n++) {
+  const counts = Array.from({ length: 60 }, () => {
     requestScheduler.accepted();
+    const before = begun.length;
     round();
-  }
-  expect(begun.filter((line) => line === forDns)).toHaveLength(100);
+    return begun.slice(before).filter((line) => line === forDns).length;
+  });
+  expect(counts.filter((count) => count > 0)).toHaveLength(7);
 });
 
 test.each([
