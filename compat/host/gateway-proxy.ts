@@ -5,7 +5,14 @@ import { acceptsGzip, gzipped } from '../http/response/reply-writer.ts';
 import { bodyOf, type Call, type GatewayReply } from '../http/multiplex/client.ts';
 import type { GatewayLink, Move } from '../light/gateway-link.ts';
 import { agentsPath, gatewayWaitMs, ownReadHeader, type Readiness } from '../light/protocol.ts';
-import { afterWriteHeader, failure, nodeHeader, servedByHeader, type ApiRequest } from '../wire/http.ts';
+import {
+  afterWriteHeader,
+  failure,
+  homeRegionHeader,
+  nodeHeader,
+  servedByHeader,
+  type ApiRequest,
+} from '../wire/http.ts';
 import { headerOf, ownReply, withoutHeaders } from '../proxy/replies.ts';
 import { isIdempotent, upstreamRequest, type UpstreamRequest } from '../proxy/upstream-request.ts';
 import { anonymousSecret } from '../../src/state/acl/values.ts';
@@ -284,6 +291,8 @@ export class GatewayProxy {
       if (gateway === undefined || journey.isCancelled) return noServers;
       request.headers[settingsHeader] = settingsText(this.#options.settings, link.attachment ?? '');
       journey.gateway = gateway;
+      const home = link.distantHome;
+      if (home !== undefined) request.headers[homeRegionHeader] = encodeURIComponent(home);
       // A DNS answer must not wait.
       if (!(ownReadHeader in request.headers) && this.#ownWrites.mayBeMissingAt(gateway, performance.now()))
         request.headers[afterWriteHeader] = '1';

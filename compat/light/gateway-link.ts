@@ -182,6 +182,12 @@ export class GatewayLink {
   /** The number of members in the datacenter. Until a gateway has reported it, the agent knows only itself. */
   members = 1;
 
+  /** The host's region, while its gateway is in another one. */
+  get distantHome(): string | undefined {
+    const { gateways } = this.#options;
+    return this.#gateway !== undefined && gateways.isInOtherRegion(this.#gateway) ? gateways.home : undefined;
+  }
+
   get knownGateways(): number {
     return this.#options.gateways.all.length;
   }

@@ -28,8 +28,8 @@ const faults: readonly Omit<Step, 'name'>[] = [
   },
   {
     claim: 'All gateways in eu stand still for 5 s, which is longer than a resolver waits',
-    // A resolver that tries twice gives up after 5 to 7 s.
-    mayLose: () => ({ ...requestsWith(/^DNS/), lookUps: true }),
+    // A resolver that tries twice gives up after 5 to 7 s. The hosts take refuge in us, whose indexes may not match in eu.
+    mayLose: () => ({ ...requestsWith(/^DNS/), lookUps: true, indexes: true }),
     async run({ gateways }) {
       await Promise.all(gateways.eu.map((each) => signalGateway(each, 'STOP')));
       await delay(5000);

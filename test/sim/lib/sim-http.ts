@@ -83,7 +83,7 @@ export function contextOf(
     freshness: freshnessCheck({
       freshness: (scope) => port.freshness(scope),
       confirm: (scope) => port.confirm(scope),
-      catchUp: (scopes) => port.catchUp(scopes),
+      catchUp: (scopes, homeRegion) => port.catchUp(scopes, homeRegion),
       locks: port.locks,
       unfinished: port.unfinished,
       copyOfConsul,
