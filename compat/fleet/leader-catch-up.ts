@@ -2,7 +2,7 @@ import type { GatewayMachine } from '../../src/node/gateway-machine.ts';
 import { noLeaderText } from '../../src/node/groups/group-leader.ts';
 import type { ConfirmScope } from '../../src/node/machine-port.ts';
 import type { DriveLoop } from '../../src/runtime/drive-loop.ts';
-import { isOfKeys, type ReadScope } from '../wire/read-scope.ts';
+import type { ReadScope } from '../wire/read-scope.ts';
 import type { Unconfirmed } from './fleet-port.ts';
 import { isOfEveryGateway, zonesInScope } from './zones-in-scope.ts';
 
@@ -39,8 +39,7 @@ const againMs = 100;
  * point. A leader that has not heard from a majority for a moment asks too, since it may have been replaced.
  *
  * If nobody responds, or this server's disk has stalled, the owner may be taking writes without this gateway. The read then waits as
- * a write does, and is refused, as at a server of Consul. Owners in other regions are asked only for the keys of a host
- * whose home is there.
+ * a write does, and is refused, as at a server of Consul. Owners in other regions are never asked.
  */
 export class LeaderCatchUp {
   readonly #machine: GatewayMachine;
@@ -57,8 +56,8 @@ export class LeaderCatchUp {
     loop.onStall(() => this.#questions.forEach(({ giveUp }) => giveUp?.()));
   }
 
-  /** Undefined: there is nothing to wait for. `homeRegion`: see `Demand`. */
-  of(scopes: readonly ReadScope[], homeRegion?: string): Promise<CatchUpResult> | undefined {
+  /** Undefined: there is nothing to wait for. */
+  of(scopes: readonly ReadScope[]): Promise<CatchUpResult> | undefined {
     const { groups, replica } = this.#machine;
     const followed = [...groups.followed(this.#monoMs()), ...groups.spareOf()];
     /** By owner and, for a single gateway, by zone. */
@@ -78,10 +77,7 @@ export class LeaderCatchUp {
         if (scope.kind === 'sessions' || owned.length > 0) for (const id of followed) askOwner(id, '');
         continue;
       }
-      const region = isOfKeys(scope) ? homeRegion : undefined;
-      const near = owned.filter(
-        ({ ownerId }) => followed.includes(ownerId) || this.#isNeighbour(ownerId, region),
-      );
+      const near = owned.filter(({ ownerId }) => followed.includes(ownerId) || this.#isNeighbour(ownerId));
       isAll &&= near.length === zones.length;
       for (const { ownerId, prefix } of near) askOwner(ownerId, prefix);
     }
@@ -92,12 +88,12 @@ export class LeaderCatchUp {
     );
   }
 
-  /** Whether an owner is in this gateway's region or in the client's, and this gateway is no part of it. */
-  #isNeighbour(ownerId: string, homeRegion: string | undefined): boolean {
+  /** Whether an owner is in this gateway's region, and this gateway is no part of it. */
+  #isNeighbour(ownerId: string): boolean {
     const { groups, nodeId, swim } = this.#machine;
-    if (ownerId === nodeId || groups.hasSeat(ownerId)) return false;
-    const region = groups.regionOf(ownerId);
-    return region !== undefined && (region === swim.self.facts.region || region === homeRegion);
+    return (
+      ownerId !== nodeId && !groups.hasSeat(ownerId) && groups.regionOf(ownerId) === swim.self.facts.region
+    );
   }
 
   /** Resolves to undefined once this gateway has caught up. */

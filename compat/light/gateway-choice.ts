@@ -71,7 +71,7 @@ export class GatewayChoice {
   get hasChosenRegion(): boolean {
     const { isPinned, regions } = this.#list;
     if (isPinned || regions.length < 2) return true;
-    return regions.every((region) => this.#distances.isMeasured(region)) && this.#nearerRegion === undefined;
+    return regions.every((region) => this.#distances.isMeasured(region)) && this.nearerRegion === undefined;
   }
 
   /** The nearest sound gateway; else any that takes agents; else, with the problem, one that responds. */
@@ -142,7 +142,8 @@ export class GatewayChoice {
     };
   }
 
-  get #nearerRegion(): string | undefined {
+  /** A region that is clearly nearer than the host's home, and will become its home. */
+  get nearerRegion(): string | undefined {
     const { isPinned, home, regions } = this.#list;
     return isPinned || home === undefined ? undefined : this.#distances.nearerThan(home, regions);
   }
@@ -150,12 +151,12 @@ export class GatewayChoice {
   /** Returns a sound gateway of the new home. */
   async #changeHome(present: string): Promise<string | undefined> {
     for (let round = 1; ; round++) {
-      const region = this.#nearerRegion;
+      const region = this.nearerRegion;
       if (region === undefined) return undefined;
       await this.#ask(present);
       const there = await this.#askRegion(region);
       if (round < confirmations) continue;
-      if (there === undefined || this.#nearerRegion !== region) return undefined;
+      if (there === undefined || this.nearerRegion !== region) return undefined;
       this.#list.settle(region);
       return there.url;
     }

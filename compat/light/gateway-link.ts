@@ -185,7 +185,8 @@ export class GatewayLink {
   /** The host's region, while its gateway is in another one. */
   get distantHome(): string | undefined {
     const { gateways } = this.#options;
-    return this.#gateway !== undefined && gateways.isInOtherRegion(this.#gateway) ? gateways.home : undefined;
+    const isAway = this.#gateway !== undefined && gateways.isInOtherRegion(this.#gateway);
+    return isAway && this.#choice.nearerRegion === undefined ? gateways.home : undefined;
   }
 
   get knownGateways(): number {

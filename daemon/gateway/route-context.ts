@@ -30,7 +30,8 @@ export function routeContext(core: Core, services: Services): RouteContext {
     freshness: freshnessCheck({
       freshness: (scope) => sharing.reads.freshness(fleet.port.clientScope(scope)),
       confirm: (scope) => sharing.reads.confirm(fleet.port.clientScope(scope)),
-      catchUp: (scopes, homeRegion) => fleet.port.catchUp(scopes, homeRegion),
+      catchUp: (scopes) => fleet.port.catchUp(scopes),
+      isOwnedIn: (region, scope) => fleet.port.isOwnedIn(region, scope),
       locks: fleet.port.locks,
       unfinished: fleet.port.unfinished,
       copyOfConsul: migration.copyOfConsul,

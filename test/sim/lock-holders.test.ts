@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
-import { nodeHeader } from '../../compat/wire/http.ts';
+import { homeRegionHeader, nodeHeader } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
 import { semaphoreFlags } from '../../src/state/kv/semaphore.ts';
 import { kvOp, put } from '../node/machine.ts';
@@ -46,9 +46,9 @@ describe('locks that a group grants', () => {
 
   const standbys = (): readonly SimGateway[] => world.of(eu).filter((each) => each !== world.actor(eu));
 
-  function client(gateway: SimGateway, host?: string): HolderPlace {
+  function client(gateway: SimGateway, host?: string, more: Record<string, string> = {}): HolderPlace {
     const http = world.httpAt(gateway);
-    const headers = host === undefined ? {} : { [nodeHeader]: host };
+    const headers = host === undefined ? {} : { [nodeHeader]: host, ...more };
     return placeAt(world.quiet.fleet, gateway, (method, path, body) => http(method, path, body, { headers }));
   }
 
@@ -122,11 +122,13 @@ describe('locks that a group grants', () => {
   });
 
   test.each([
-    [12_000, 200],
-    [40_000, 500],
+    [12_000, 200, 'consistent&index=1'],
+    [40_000, 500, 'consistent&index=1'],
+    [12_000, 200, 'recurse&index=1'],
+    [40_000, 500, 'recurse&index=1'],
   ])(
-    'a monitor that its host sends to another region during a stall of %d ms gets %d',
-    async (stallMs, status) => {
+    'a monitor that its host sends to another region during a stall of %d ms gets %d, with ?%s',
+    async (stallMs, status, query) => {
       world = await ThreeRegions.start();
       const { quiet } = world;
       await contend(must(standbys()[0]));
@@ -134,7 +136,10 @@ describe('locks that a group grants', () => {
       for (const server of world.of(eu)) server.pausedUntilMs = startMs + stallMs;
       await quiet.pass(3000);
       const answer = await quiet.result(
-        client(quiet.at(us), 'db').ask('GET', '/v1/kv/app/db/go?consistent&index=1'),
+        client(quiet.at(us), 'db', { [homeRegionHeader]: must(quiet.fleet.regionNames[eu]) }).ask(
+          'GET',
+          `/v1/kv/app/db/go?${query}`,
+        ),
       );
       expect([answer.status, quiet.fleet.nowMs - startMs < 18_000]).toEqual([status, true]);
     },

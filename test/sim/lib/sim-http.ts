@@ -83,7 +83,8 @@ export function contextOf(
     freshness: freshnessCheck({
       freshness: (scope) => port.freshness(scope),
       confirm: (scope) => port.confirm(scope),
-      catchUp: (scopes, homeRegion) => port.catchUp(scopes, homeRegion),
+      catchUp: (scopes) => port.catchUp(scopes),
+      isOwnedIn: (region, scope) => port.isOwnedIn(region, scope),
       locks: port.locks,
       unfinished: port.unfinished,
       copyOfConsul,
