@@ -282,8 +282,11 @@ export class GatewayProxy {
     const { client, link } = this.#options;
     const waiting = this.#waiting[request.blocksMs === undefined ? 'short' : 'blocking'];
     journey.isIdempotent = isIdempotent(request);
+    // A DNS answer needs no attachment, which takes longer over a far link than a resolver waits.
+    const isUrgent = ownReadHeader in request.headers && request.blocksMs === undefined;
     for (let failures = 0; ;) {
-      const gateway = link.isAttached ? link.gateway : await link.chosen();
+      const mayGo = link.isAttached || (isUrgent && failures === 0 && link.gateway !== undefined);
+      const gateway = mayGo ? link.gateway : await link.chosen();
       if (gateway === undefined && this.#waitsForGateway(journey)) {
         await delay(gatewayPollMs);
         continue;

@@ -115,6 +115,20 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
     expect(await Promise.all(replies)).toMatchObject(paths.map(() => ({ status: 200 })));
   });
 
+  test("while the agent attaches, its own read for DNS goes to the gateway, and a client's read waits", async () => {
+    const { url, held } = await gatewayWith({});
+    const attached = Promise.withResolvers<string>();
+    const proxy = newProxy({ isAttached: false, gateway: url, chosen: () => attached.promise });
+    const { reply } = proxy.pass(apiRequest('GET', '/v1/kv/a'));
+    const own = proxy.get('/v1/health/service/web?stale', '');
+    await until(() => held.size > 0);
+    expect([...held.keys()]).toEqual(['/v1/health/service/web?stale']);
+    await respond(held, 200, '[]');
+    attached.resolve(url);
+    await respond(held, 200, '');
+    expect([await own, await reply]).toMatchObject([{ body: '[]' }, { status: 200 }]);
+  });
+
   /** Waits for the gateway's next request, and responds to it. */
   async function respond(held: Map<string, ServerResponse>, status: number, body: string): Promise<void> {
     await until(() => held.size > 0);
