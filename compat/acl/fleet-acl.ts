@@ -89,8 +89,8 @@ const noServerProblem = 'only gateways with server = true handle secrets, and no
 
 const notInForce = failure(
   500,
-  'No cluster leader: the change is made, but may not be in force yet at most servers of this region, because they do not ' +
-    'respond. They get it when they return. Remove lost gateways with "grapevine force-leave"',
+  'No cluster leader: the change is made, but may not be in force yet at gateways of this region that do not respond. ' +
+    'Most of its servers and the owner of the root zone must confirm it, and get it when they return. Remove lost gateways with "grapevine force-leave"',
 );
 
 /** The fleet's own access control lists: who may do what at this gateway, and the endpoints that change them. */
