@@ -11,7 +11,7 @@
 // A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
 // The owner of the root zone is told and asked in any region, because its own log lacks logouts. Of a group, a majority must reply.
-// Other gateways of other regions get the change with the log.
+// A later owner begins with all logs that the earlier one had. Other gateways of other regions get the change with the log.
 
 import * as z from 'zod/mini';
 import { inTime } from '../../src/kernel/clock.ts';
@@ -21,7 +21,7 @@ import type { LogPosition } from '../../src/node/requests/rpc-messages.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { isLive } from '../fleet/member-status.ts';
-import { rootServers } from '../fleet/root-zone.ts';
+import { rootServers, rootZone } from '../fleet/root-zone.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import { otherMembers } from './servers.ts';
 
@@ -94,19 +94,25 @@ export class Revocations {
       lastReplyMs = clock.monoMs();
       await Promise.all(neighbours.map(send));
       if (!neighbours.some(isSilent)) return true;
-      const root = rootServers(this.#fleet);
+      const [root, term] = [rootServers(this.#fleet), rootZone(this.#fleet)?.term];
       await Promise.all(root.filter(({ facts }) => facts.region !== self.region).map(send));
+      const isRootTold = 2 * root.filter(isSilent).length < root.length && (await this.#isRootUnder(term));
       // Until its reply, a gateway may have renewed the trust of one that is silent.
       await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
-      const isRootTold = 2 * root.filter(isSilent).length < root.length;
       if (isRootTold && !this.#isQuorum(neighbours.filter(isSilent))) return true;
     } while (clock.monoMs() < dueMs);
     return false;
   }
 
+  /** Resolves to whether the root zone had not moved on at the time of the call. */
+  async #isRootUnder(term: number | undefined): Promise<boolean> {
+    const { kind } = await this.#fleet.confirm({ kind: 'key', key: '' });
+    return kind === 'confirmed' && rootZone(this.#fleet)?.term === term;
+  }
+
   /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as this gateway has them. */
   #note(writerIds: readonly string[]): void {
-    const rootId = this.#fleet.zones().find(({ prefix }) => prefix === '')?.ownerId;
+    const rootId = rootZone(this.#fleet)?.ownerId;
     for (const { origin, nodeId, contiguous } of this.#fleet.origins())
       if (nodeId === rootId || writerIds.includes(nodeId)) this.#told.set(origin, contiguous);
   }
@@ -184,7 +190,7 @@ export class Revocations {
     const replied = [fleet.self('lan')];
     let hasWaited = false;
     const asked = neighbours.filter(isLive).map(async (member) => {
-      if (!(await this.#learnFrom(member))) return;
+      if (!(await this.learnFrom(member))) return;
       replied.push(member);
       if (hasWaited && this.#isQuorum(replied)) onEnough();
     });
@@ -203,7 +209,7 @@ export class Revocations {
       let replies = 0;
       const asked = root.filter(isLive).map(async (server) => {
         const isSelf = server.facts.id === fleet.self('lan').facts.id;
-        if ((isSelf || (await this.#learnFrom(server))) && 2 * ++replies > root.length) resolve(true);
+        if ((isSelf || (await this.learnFrom(server))) && 2 * ++replies > root.length) resolve(true);
       });
       void Promise.all(asked).then(() => resolve(false));
     });
@@ -211,7 +217,7 @@ export class Revocations {
   }
 
   /** Resolves to whether this replica has what that gateway was told. */
-  async #learnFrom(member: MemberView): Promise<boolean> {
+  async learnFrom(member: MemberView): Promise<boolean> {
     // A gateway of the last release cannot reply. It counts, or an upgrade would leave a group without a quorum.
     if (!hearsRevocations(member.facts)) return true;
     const told = await this.#call(member, encode([]), this.#fleet.ownerWaitMs);

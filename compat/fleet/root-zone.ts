@@ -6,7 +6,7 @@ import { isLive, serverAddressOf } from './member-status.ts';
 
 type Zones = Pick<FleetPort, 'zones'>;
 
-function rootZone(fleet: Zones): ZoneView | undefined {
+export function rootZone(fleet: Zones): ZoneView | undefined {
   return fleet.zones().find(({ prefix }) => prefix === '');
 }
 

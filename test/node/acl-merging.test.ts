@@ -2,10 +2,11 @@ import { expect, test } from '@jest/globals';
 import type { AclCommand } from '../../src/state/acl/commands.ts';
 import { getAcl } from '../../src/state/acl/values.ts';
 import { converge, Gateway } from './fleet.ts';
+import { samples } from './sample-commands.ts';
 
 const accessorId = 'aaaaaaaa-0000-4000-8000-000000000001';
 
-function put(description: string, isNew = false): AclCommand {
+function put(description: string, isNew = false, authMethod = ''): AclCommand {
   return {
     kind: 'acl-token-put',
     isNew,
@@ -19,7 +20,7 @@ function put(description: string, isNew = false): AclCommand {
       nodeIdentities: [],
       templatedPolicies: [],
       local: false,
-      authMethod: '',
+      authMethod,
       createTime: '',
       expirationTime: '',
       expiresMs: 0,
@@ -46,5 +47,26 @@ test('a token that one side of a partition revoked stays revoked, also when the 
   converge([a, b]);
   for (const gateway of [a, b]) {
     expect(getAcl(gateway.store, 'token', accessorId)?.value.description).toBe('again');
+  }
+});
+
+test("after a move of the root zone, nobody's copy counts as current without a logout that the earlier owner had", () => {
+  const all = [new Gateway('a').found(), new Gateway('b'), new Gateway('c'), new Gateway('d')] as const;
+  const [earlier, later, server, reader] = all;
+  earlier.do(samples['acl-auth-method-put']);
+  converge(all);
+  server.do(put('login', true, 'other'));
+  converge(all);
+  server.do({ kind: 'acl-delete', table: 'token', id: accessorId });
+  earlier.pull(server);
+  earlier.do({ kind: 'zone-delegate', prefix: '', toNodeId: later.nodeId });
+  for (const gateway of [later, reader]) {
+    for (const entry of earlier.entriesFor(gateway))
+      if (entry.origin === earlier.replica.origin) gateway.merge(entry, earlier);
+    expect(getAcl(gateway.store, 'token', accessorId)).toBeDefined();
+    expect(gateway.replica.zoneAwaits({ prefix: '' })).toEqual([server.replica.origin]);
+    gateway.pull(earlier);
+    expect(getAcl(gateway.store, 'token', accessorId)).toBeUndefined();
+    expect(gateway.replica.zoneAwaits({ prefix: '' })).toEqual([]);
   }
 });

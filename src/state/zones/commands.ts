@@ -1,4 +1,5 @@
 import { encodeValue, type Fence, type ZoneCause, type ZoneValue } from '../values.ts';
+import { listAcl } from '../acl/values.ts';
 import { Kind } from '../kinds.ts';
 import { runningLockDelays } from '../kv/lock-delays.ts';
 import { refused, type Refusal } from '../refusal.ts';
@@ -166,7 +167,10 @@ function grant(
 ): ZoneOutcome {
   const term = termFor(context, prefix, ownerId, { takeover: cause === 'taken-over', above });
   const lent = staysLent(zone, prefix);
-  const planned = { zone, prefix, ownerId, cause, reason, term, lent, fencesAllLogs: false };
+  // The root zone's owner vouches for logouts, which are in the logs of the servers that took them (compat/acl/revocations.ts).
+  const movesRoot = prefix === '' && cause === 'delegated' && ownerId !== zone.value.ownerId;
+  const fencesAllLogs = movesRoot && listAcl(scope.view, 'auth-method').length > 0;
+  const planned = { zone, prefix, ownerId, cause, reason, term, lent, fencesAllLogs };
   return { kind: 'zone', row: grantZone(scope, context, planned) };
 }
 
