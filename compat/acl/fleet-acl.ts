@@ -196,13 +196,16 @@ export function openAcl(parts: AclParts): Acl {
         return Promise.reject(new Error('it is no longer followed'));
       return isEncrypted ? parts.home.ask(follow.home, request) : Promise.reject(new Error(plaintextProblem));
     },
-    askServer: (request) => {
-      const [server] = otherServers(fleet);
+    askServer: async (request) => {
+      const servers = otherServers(fleet);
+      if (servers.length === 0) throw new Error(noServerProblem);
       // Nothing is sent in plain text: the request may hold a secret.
-      if (!isEncrypted && server !== undefined) return Promise.reject(new Error(plaintextProblem));
-      return server === undefined
-        ? Promise.reject(new Error(noServerProblem))
-        : forwardToNearest(fleet, 'lan', otherServers(fleet), request);
+      if (!isEncrypted) throw new Error(plaintextProblem);
+      const { reply, by } = await forwardToNearest(fleet, 'lan', servers, request);
+      if (request.method === 'GET' || reply.status !== 200 || changedByRequest(request) === undefined)
+        return reply;
+      // That server may be in another region, and this one can tell its own only of what it has.
+      return by !== undefined && (await revocations.learnFrom(by)) ? reply : notInForce;
     },
     propose: async (command) => {
       const outcome = await (sealing?.propose(command) ?? propose(command));

@@ -19,6 +19,10 @@ const nextGatewayMs = 500;
 
 /** Blocking queries leave room for other calls, of which a pool allows 50,000 in all. */
 const blockingQueries = new Slots(40_000);
+const tooManyWatchers = failure(
+  429,
+  'Too many blocking queries to other datacenters: the limit is 40,000 for each gateway',
+);
 const partBytes = 512 * 1024;
 /** Parts under way, for each datacenter. Watchers have their own, so that they never delay a short request. */
 const parts = new Map<string, Slots>();
@@ -46,7 +50,8 @@ export function otherDatacenter(
 ): Forward | undefined {
   const there = gatewaysIn(fleet, datacenter);
   if (there.length === 0) return undefined;
-  return (request, signal) => forwardToNearest(fleet, 'wan', there, request, answerMsMax, signal);
+  return async (request, signal) =>
+    (await forwardToNearest(fleet, 'wan', there, request, answerMsMax, signal)).reply;
 }
 
 /**
@@ -60,7 +65,7 @@ export async function forwardToNearest(
   request: ApiRequest,
   answerMsMax = answerMsDefault,
   signal?: AbortSignal,
-): Promise<Reply> {
+): Promise<{ readonly reply: Reply; readonly by?: MemberView }> {
   const { packRequest, unpackReply } = await import('./datacenter-forwarding.ts');
   const calls = watchedCalls(fleet, pool);
   const [isRepeatable, blocksMs] = [request.method === 'GET', waitOf(request)];
@@ -72,11 +77,7 @@ export async function forwardToNearest(
     untried = others;
     if (!isRepeatable && others.length > 0 && !(await calls.responds(member))) continue;
     const onEnd = blocksMs > 0 ? blockingQueries.tryTake() : () => undefined;
-    if (onEnd === undefined)
-      return failure(
-        429,
-        'Too many blocking queries to other datacenters: the limit is 40,000 for each gateway',
-      );
+    if (onEnd === undefined) return { reply: tooManyWatchers };
     const id = randomUUID();
     const cancel = (): void => calls.cancel(member, id);
     if (isRepeatable) signal?.addEventListener('abort', cancel);
@@ -87,7 +88,7 @@ export async function forwardToNearest(
       const result = await calls.call(member, { ...call, body: packed, waitMs, onEnd });
       if (!result.ok) throw new Error(result.error);
       const { bytes, ...reply } = unpackReply(result.body);
-      if (bytes === undefined) return reply;
+      if (bytes === undefined) return { reply, by: member };
       const fetchPart = async (from: number): Promise<Uint8Array> => {
         const body = Buffer.from(JSON.stringify({ partOf: id, from, to: from + partBytes }));
         const part = await calls.call(member, { ...call, body, waitMs: answerMsDefault });
@@ -96,7 +97,7 @@ export async function forwardToNearest(
       };
       const body = await inParts(bytes, partSlots(member.facts.datacenter, blocksMs > 0), fetchPart);
       cancel();
-      return { ...reply, body };
+      return { reply: { ...reply, body }, by: member };
     } catch (error) {
       if (isRepeatable) cancel();
       problem = `${member.facts.name}: ${errorText(error)}`;

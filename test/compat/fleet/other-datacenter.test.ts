@@ -56,7 +56,8 @@ afterEach(() => calls.tick({ monoMs: Infinity, wallUs: 0 }));
 
 function send(datacenter: string, line: string): Promise<Reply | undefined> {
   const [method, path] = line.split(' ') as [Method, string];
-  return forwardToNearest(fleet, 'wan', [memberOf(datacenter)], apiRequest(method, `/v1/${path}`)).catch(
+  return forwardToNearest(fleet, 'wan', [memberOf(datacenter)], apiRequest(method, `/v1/${path}`)).then(
+    ({ reply }) => reply,
     () => undefined,
   );
 }
