@@ -185,8 +185,8 @@ export class GatewayLink {
   /** The host's region, while its gateway is in another one. */
   get distantHome(): string | undefined {
     const { gateways } = this.#options;
-    const isAway = this.#gateway !== undefined && gateways.isInOtherRegion(this.#gateway);
-    return isAway && this.#choice.nearerRegion === undefined ? gateways.home : undefined;
+    if (this.#gateway === undefined || !gateways.isInOtherRegion(this.#gateway)) return undefined;
+    return gateways.regionOf(this.#gateway) === this.#choice.nearerRegion ? undefined : gateways.home;
   }
 
   get knownGateways(): number {

@@ -73,6 +73,20 @@ test('a refuge during an outage does not become the home, and the host returns s
   expect(placeOf(host)).toEqual(['g1', regionOf(world, 1)]);
 });
 
+test('a host in a refuge names its home for reads, also if it has found a third region nearer', async () => {
+  const world = await World.start({ seed: '1', gateways: 3, regions: 3, namesPeers: true });
+  const host = world.addHost(1, [world.gateway(0)]);
+  host.start();
+  const reachOnly = async (index: number): Promise<void> => {
+    host.cutFrom.clear();
+    for (const other of [0, 1, 2]) if (other !== index) host.cutFrom.add(world.gateway(other));
+    await world.pass(60_000);
+    expect(placeOf(host)).toEqual([`g${index}`, regionOf(world, 0)]);
+  };
+  for (const index of [0, 1, 2]) await reachOnly(index);
+  expect(host.link?.distantHome).toBe(regionOf(world, 0));
+});
+
 test('hosts stay in their region when it is busy, and when it has all hosts', async () => {
   const world = await worldOf(2);
   const hosts = Array.from({ length: 4 }, () => world.addHost(1).start());
