@@ -204,8 +204,9 @@ export function openAcl(parts: AclParts): Acl {
       const { reply, by } = await forwardToNearest(fleet, 'lan', servers, request);
       if (request.method === 'GET' || reply.status !== 200 || changedByRequest(request) === undefined)
         return reply;
-      // That server may be in another region, and this one can tell its own only of what it has.
-      return by !== undefined && (await revocations.learnFrom(by)) ? reply : notInForce;
+      // A server has told only its own region. This gateway can tell another one only of what it has.
+      const isNeighbour = by?.facts.region === fleet.self('lan').facts.region;
+      return by !== undefined && (isNeighbour || (await revocations.learnFrom(by))) ? reply : notInForce;
     },
     propose: async (command) => {
       const outcome = await (sealing?.propose(command) ?? propose(command));

@@ -5,6 +5,7 @@ import { aclsTrustedMs } from '../../../compat/acl/revocations.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
 import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
+import { openFleetLinks } from '../../support/fleet-links.ts';
 import { FleetProcess } from '../../support/fleet-process.ts';
 import { gatewayCommand } from '../../support/gateway-process.ts';
 import { startLightAgent } from '../../support/light-agent-process.ts';
@@ -313,6 +314,29 @@ test.each([
     await fleet.until('the logout arrives', async () => (await read(there)) === 403);
   } finally {
     await fleet.close();
+  }
+});
+
+test('a logout that a gateway hands to a server in another region holds for its neighbour, who is cut off from that server', async () => {
+  const config = { acl: { ...acl, tokens: { ...tokens, initial_management: management } } };
+  const places = ['us', 'eu', 'eu'].map((region, at) => ({ name: `g${at + 1}`, region }));
+  const links = await openFleetLinks(places, { delayMs: () => 0 });
+  fleet = await FleetProcess.start({ regions: ['us'], links, config });
+  try {
+    const add = async (name: string): Promise<string> =>
+      (await fleet.add({ name, region: 'eu', config: { server: false } })).agent.url;
+    const [url, neighbour] = [await add('g2'), await add('g3')];
+    await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/app/secret', {}))[0] === 200);
+    const { secret } = await granted();
+    const read = async (): Promise<number> =>
+      (await send(neighbour, 'GET', 'kv/app/secret?stale', undefined, secret))[0];
+    await fleet.until('the token arrives', async () => (await read()) === 200);
+    links.cut('g1', 'g3');
+    expect(await send(url, 'POST', 'acl/logout', undefined, secret)).toEqual([200, 'true']);
+    expect(await read()).toBe(403);
+  } finally {
+    await fleet.close();
+    await links.close();
   }
 });
 
