@@ -25,6 +25,7 @@ import { Intake, ruleOfRead } from './intake.ts';
 import { shadowLimits } from './limits.ts';
 import { AdaptiveRate } from './load/adaptive-rate.ts';
 import { BackgroundQueue } from './load/background-queue.ts';
+import { replicationFirst } from './load/replication-first.ts';
 import { GatewayVersions } from './versions/gateway-versions.ts';
 import { Arrivals } from './versions/arrivals.ts';
 import { StaleReads } from './versions/stale-reads.ts';
@@ -191,6 +192,16 @@ function openReaders(context: PartContext, options: ShadowOptions) {
     signal: queue.signal,
     before: () => queue.untilAllowed(),
   });
+  const lags = () => context.phases.rules.flatMap(({ of, prefix }) => options.lagOf?.(of, prefix) ?? []);
+  const consulForSweep = () => {
+    const untilReplicated = replicationFirst({
+      clock,
+      lags,
+      lagMsMax: settings.lagMsMax,
+      signal: queue.signal,
+    });
+    return consul?.with({ before: () => untilReplicated().then(() => queue.untilAllowed()) });
+  };
   const untilScanned = openScanWait(context, queue.signal);
   const gatewayReader = openGatewayReader({
     gateway,
@@ -206,7 +217,7 @@ function openReaders(context: PartContext, options: ShadowOptions) {
         (name.startsWith(gatewayNodePrefix) && nodes.has(name.slice(gatewayNodePrefix.length))),
     };
   };
-  return { queue, consul, untilScanned, gatewayReader, gatewayNodes };
+  return { queue, consul, consulForSweep, untilScanned, gatewayReader, gatewayNodes };
 }
 
 /** Records when each change arrives at this gateway, which shows the reads that were stale. */

@@ -1,3 +1,4 @@
+import type { ReplicationLag } from '../../../ports/parts.ts';
 import { Kind } from '../../../../src/state/kinds.ts';
 import type { MigrationKind, PhaseRule } from '../../../../src/state/migration/phases.ts';
 import type { Row } from '../../../../src/state/store.ts';
@@ -21,7 +22,7 @@ export interface ArrivalsParts {
   readonly evidence: Evidence;
   readonly versions: GatewayVersions;
   /** Undefined: this gateway does not replicate the rule. */
-  readonly lagOf?: (of: MigrationKind, prefix: string) => { lagMs: number; backfilled: boolean } | undefined;
+  readonly lagOf?: (of: MigrationKind, prefix: string) => ReplicationLag | undefined;
   readonly onArrival: (afterMs: number) => void;
 }
 
