@@ -216,6 +216,7 @@ export function openMigrator(
   const shadow: Shadow = openShadow(context, {
     ...host,
     lagOf: (of, prefix) => replication?.lag(of, prefix),
+    servesOldCopy: (rule) => requests.interceptor.copy.servesOld(rule),
   });
   /** By the names that `status` shows. Started in this order, and stopped in the opposite one. */
   const named: NamedParts = {

@@ -110,6 +110,11 @@ export class CopyAge implements CopyOfConsul {
     return !this.isConsulReachable || this.isCurrent(rules);
   }
 
+  /** Whether clients get an old copy of this rule, because Consul cannot serve them. */
+  servesOld(rule: PhaseRule): boolean {
+    return isReadLocally(rule) && !this.isConsulReachable && !this.isCurrent([rule]);
+  }
+
   ageMs(scopes: readonly ReadScope[]): number {
     const { phases } = this.#context;
     if (!phases.rules.some(isReadLocally)) return 0;

@@ -49,19 +49,12 @@ export class OwnEvidence {
     const {
       gateway: { clock },
       phases,
-      settings,
     } = this.#context;
     const { state, evidence, copy, intake, subjects } = this.#parts;
     this.#flush();
     const restartsMs = state.restarts.map(({ atMs }) => atMs);
     evidence.advance(clock.fleetMs(), restartsMs);
-    copy.refresh(
-      phases.rules.filter(
-        (rule) =>
-          rule.phase === 'local-reads' &&
-          (this.#options.lagOf?.(rule.of, rule.prefix)?.lagMs ?? 0) > settings.lagMsMax,
-      ),
-    );
+    copy.refresh(phases.rules.filter((rule) => this.#options.servesOldCopy?.(rule)));
     if (intake.isOpen) subjects.table.advance(clock.fleetMs(), restartsMs);
   }
 

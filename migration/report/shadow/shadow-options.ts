@@ -1,9 +1,12 @@
 import type { RouteContext } from '../../../compat/routes/context.ts';
 import type { Route } from '../../../compat/routes/route.ts';
+import type { PhaseRule } from '../../../src/state/migration/phases.ts';
 import type { EvidenceStore } from './evidence-store.ts';
 import type { ArrivalsParts } from './versions/arrivals.ts';
 
 export interface ShadowOptions extends Pick<ArrivalsParts, 'lagOf'> {
+  /** Whether clients get an old copy of this rule's data. */
+  readonly servesOldCopy?: (rule: PhaseRule) => boolean;
   readonly routes: readonly Route[];
   /** What this gateway's routes are called with; undefined while it does not respond yet. */
   readonly routeContext: () => RouteContext | undefined;

@@ -44,7 +44,7 @@ export class CopyFacts {
     this.#phases = phases;
   }
 
-  /** To be called about once a second. `late`: the rules whose replication this gateway knows to be behind. */
+  /** To be called about once a second. `late`: the rules of which this gateway serves an old copy. */
   refresh(late: readonly PhaseRule[]): void {
     this.#cached.clear();
     this.#late = late;

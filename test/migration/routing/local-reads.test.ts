@@ -179,6 +179,16 @@ describe('the catalog in local-reads', () => {
     expect([await nodes(), await nodes('stale')]).toEqual(['copy', 'copy']);
   });
 
+  test('the report calls responses behind only while an old copy serves them, and not while Consul does', async () => {
+    const servesOld = (): boolean =>
+      migrating.requests.interceptor.copy.servesOld(ruleOf('catalog', '', 'local-reads'));
+    await after(2000, { lagMs: 2000 });
+    expect([await nodes('stale'), servesOld()]).toEqual(['consul', false]);
+    await consul.close();
+    await after(2000, { lagMs: Infinity });
+    expect([await nodes('stale'), servesOld()]).toEqual(['copy', true]);
+  });
+
   test('after Consul has shown a newer state, no default read or watch shows the older copy', async () => {
     const watch = ask(`catalog/nodes?wait=300ms&index=${(await ask('catalog/nodes')).index}`);
     migrating.replication = { lagMs: Infinity };
