@@ -3,6 +3,8 @@ import { Decoder, Encoder } from '@msgpack/msgpack';
 // The binary encoding of register values and of the wire: MessagePack. 64-bit integers are bigints, so that a uint64
 // such as a key's Flags keeps its value. Map keys are sorted, so that equal values have equal bytes: a write whose
 // bytes are those that are stored is not logged.
+//
+// The library stays at 3.1.3. Later versions refuse the map keys `constructor` and `prototype`, which Consul allows in Meta.
 const encoder = new Encoder({ useBigInt64: true, sortKeys: true });
 const decoder = new Decoder({ useBigInt64: true });
 

@@ -117,6 +117,13 @@ describe('the codec', () => {
     await fc.assert(fc.property(value, (one) => expect(decode(encode(one))).toEqual(one)));
   });
 
+  test.each(['constructor', 'prototype', 'toString'])(
+    'decodes the map key %s, which is a valid name in Meta',
+    (key) => {
+      expect(Object.entries(decode(encode({ [key]: 'v' })) as object)).toEqual([[key, 'v']]);
+    },
+  );
+
   test('encodes equal objects to equal bytes, in whatever order their fields were set', async () => {
     await fc.assert(
       fc.property(fc.dictionary(fc.string(), fc.nat(), { noNullPrototype: true }), (object) => {
