@@ -62,6 +62,23 @@ describeRealConsul('operators of a migration with three gateways', () => {
     await Promise.all(Array.from({ length: count }, (_, i) => client.putKey(`${prefix}${i}`, `value ${i}`)));
   };
 
+  /** Waits until stale reads at g1 and g2 have this many keys. */
+  function served(prefix: string, count: number): Promise<void> {
+    const countAt = async (gateway: FleetGateway): Promise<number> => {
+      const { status, text } = await gateway.get(`/v1/kv/${prefix}?keys&stale`, AbortSignal.timeout(2000));
+      return status === 404 ? 0 : (JSON.parse(text) as string[]).length;
+    };
+    return fleet.until(`stale reads have ${count} keys of ${prefix}`, async () =>
+      (await Promise.all([g1, g2].map(countAt))).every((each) => each === count),
+    );
+  }
+
+  /** The same for the gateways' copy. While that is not current, only an outage of Consul shows it. */
+  function stored(prefix: string, count: number): Promise<void> {
+    gate.cut();
+    return served(prefix, count).finally(() => gate.heal());
+  }
+
   beforeAll(async () => {
     [source, other] = await Promise.all([SourceCluster.start(1), SourceCluster.start(1)]);
     there = new FleetClient(source.first.agent.url);
@@ -201,20 +218,17 @@ describeRealConsul('operators of a migration with three gateways', () => {
     'are asked before a mass delete is copied: refused keys stay, until they allow it',
     async () => {
       await putMany(there, 'app/mass/', massCount);
-      const copied = (count: number): Promise<void> =>
-        fleet.until(`${count} of app/mass/ are here`, async () => {
-          const counts = await Promise.all([g1, g2].map(async (each) => (await each.keys('app/mass/')).size));
-          return counts.every((each) => each === count);
-        });
-      await copied(massCount);
+      await served('app/mass/', massCount);
       expect((await g2.cli('migrate', 'breaker', 'app/', 'allow')).code).toBe(1);
       await there.ask('DELETE', '/v1/kv/app/mass/?recurse');
       await statusSays(/ASKS: 120 of /);
       await migrate(g1, 'breaker', 'app/', 'refuse');
       await statusSays(/ASKS/, false);
-      await copied(massCount);
+      await served('app/mass/', 0);
+      await stored('app/mass/', massCount);
       await migrate(g2, 'breaker', 'app/', 'allow');
-      await copied(0);
+      await statusSays(/were kept/, false);
+      await stored('app/mass/', 0);
     },
     testMsMax,
   );
@@ -234,7 +248,7 @@ describeRealConsul('operators of a migration with three gateways', () => {
       await statusSays(/other-cluster: expected dc1-\w+, found dc1-\w+/);
       await g1.putKey('cut/meanwhile', 'here');
       await statusSays(new RegExp(`another cluster responds .*${theirs}.*known are ${ours}.*accept-source`));
-      expect(await g1.keys('app/')).toHaveProperty('size', 24);
+      await stored('app/', 24);
       expect([...(await foreign.keys('cut/')).keys()]).toHaveLength(5);
       expect(await foreign.key('_gw/term/cut/')).toBeUndefined();
       const back = await g2.cli('migrate', 'phase', 'cut/', 'local-reads');
