@@ -15,6 +15,11 @@ import { comparable } from './support.ts';
 
 const recording = JSON.parse(readFileSync(recordingFile, 'utf8')) as Recording;
 
+/** See the known difference `usage-kinds`. */
+function withoutNewKind(result: CommandResult): CommandResult {
+  return { ...result, stdout: result.stdout.replaceAll(/^.*inference-gateway +0\n/gm, '') };
+}
+
 test(`every command and flag of Consul ${recording.version} is implemented, or refused with a reason`, async () => {
   const program = await buildProgram();
   const missing = Object.entries(recording.flags).flatMap(([path, flags]) => {
@@ -58,7 +63,10 @@ describe('called as consul at a gateway', () => {
     `%s: prints and exits as Consul ${recording.version}`,
     async (title, cases) => {
       const shown = (results: readonly CommandResult[] = []): unknown[] =>
-        cases.map((each, i) => [each.args.join(' '), results[i] && comparable(results[i], each)]);
+        cases.map((each, i) => [
+          each.args.join(' '),
+          results[i] && comparable(withoutNewKind(results[i]), each),
+        ]);
       expect(shown(await runCases(program, cases, gateway, directory))).toEqual(
         shown(recording.results[title]),
       );
