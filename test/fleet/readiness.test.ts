@@ -88,7 +88,7 @@ describe('a new gateway', () => {
   );
 
   test(
-    'stays ready when it is restarted alone, and logs a refused renewal as no defect',
+    'stays ready for stale reads when it is restarted alone, and logs a refused renewal as no defect',
     async () => {
       const { ID: id } = await founder.json<{ ID: string }>('/v1/session/create', { TTL: '60s' });
       expect((await late.put(`/v1/session/renew/${id}`)).status).toBe(200);
@@ -99,7 +99,8 @@ describe('a new gateway', () => {
       await late.kill();
       await late.restart();
       expect((await late.get('/v1/grapevine/ready')).status).toBe(200);
-      expect((await late.key('app/config'))?.value).toBe('value');
+      expect((await late.key('app/config', 'stale'))?.value).toBe('value');
+      expect((await late.get('/v1/kv/app/config')).text).toContain('No cluster leader');
     },
     testMsMax,
   );
