@@ -48,6 +48,8 @@ export interface NewAgent {
   attach(): void;
   /** Resolves after the next attempt to publish all that the agent has. */
   published(): Promise<Publication>;
+  /** A GET at a gateway. It needs no attachment. */
+  get(path: string, token: string): Promise<unknown>;
   listen(): Promise<void>;
   stop(leaves: boolean): Promise<unknown>;
 }
@@ -94,6 +96,9 @@ export async function takeOver<Agent extends NewAgent>(
     await follower.begin(inspection.results);
     checkNotInterrupted(options);
     if (inspection.consul !== undefined) {
+      // Over a far link, choosing a gateway and connecting to it takes longer than a resolver waits.
+      await light.get('/v1/status/leader', '');
+      checkNotInterrupted(options);
       await continueEventTime(light, options);
       await replaceConsul(inspection.consul.pid, options, log);
     } else if (!placeholder.isKept) {
