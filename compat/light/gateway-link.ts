@@ -221,9 +221,13 @@ export class GatewayLink {
   async chosen(): Promise<string | undefined> {
     if (this.#running === undefined && this.#gateway === undefined) {
       await this.#options.gateways.refresh();
-      const { gateway } = await this.#choice.nearest(undefined, undefined);
+      const { gateway, problem } = await this.#choice.nearest(undefined, undefined);
       // Once the link runs, only its own choice counts: heartbeats would not watch any other gateway.
-      if (this.#running === undefined) this.#gateway ??= gateway;
+      if (this.#running === undefined && this.#gateway === undefined) {
+        this.#gateway = gateway;
+        // The first attachment stays with the connections that are opened now.
+        if (problem === undefined) this.#next = { gateway, isEscape: false };
+      }
     }
 
     await this.#choosing;

@@ -54,7 +54,7 @@ export interface LightAgent extends RunningAgent {
   /** Resolves after the next attempt to publish all that the agent has. */
   published(): Promise<Publication>;
   /** A GET at the gateway. Undefined: none responds. */
-  get(path: string, token: string): Promise<OwnAnswer | undefined>;
+  get(path: string, token: string, signal?: AbortSignal): Promise<OwnAnswer | undefined>;
   /** Opens HTTP and DNS, and starts the watches. If it fails nothing stays open, and it may be called again. */
   listen(): Promise<void>;
 }
@@ -311,7 +311,7 @@ export async function openLightAgent(options: GatewayOptions, placeholder: Place
       link.start();
     },
     published: () => link.published(),
-    get: (path, token) => proxy.get(path, token),
+    get: (path, token, signal) => proxy.get(path, token, signal && { signal }),
     listen: async () => {
       hasPorts = true;
       const { view } = store;

@@ -49,7 +49,7 @@ export interface NewAgent {
   /** Resolves after the next attempt to publish all that the agent has. */
   published(): Promise<Publication>;
   /** A GET at a gateway. It needs no attachment. */
-  get(path: string, token: string): Promise<unknown>;
+  get(path: string, token: string, signal?: AbortSignal): Promise<unknown>;
   listen(): Promise<void>;
   stop(leaves: boolean): Promise<unknown>;
 }
@@ -66,6 +66,7 @@ export interface TakeOverOptions extends Sides {
 }
 
 const followMs = 200;
+const connectMsMax = 3000;
 /** A killed agent closes its ports well within this time. */
 const deathMsMax = 1000;
 /** Programs on this host find the ports closed for about this long, and then for as long as listening takes. */
@@ -96,8 +97,14 @@ export async function takeOver<Agent extends NewAgent>(
     await follower.begin(inspection.results);
     checkNotInterrupted(options);
     if (inspection.consul !== undefined) {
-      // Over a far link, choosing a gateway and connecting to it takes longer than a resolver waits.
-      await light.get('/v1/status/leader', '');
+      // Over a far link, choosing a gateway and connecting to it takes longer than a resolver waits. This request has no
+      // priority, so it opens the connection that DNS will use.
+      await light.get(
+        '/v1/status/peers',
+        '',
+        AbortSignal.any([options.interrupted, AbortSignal.timeout(connectMsMax)]),
+      );
+      await follower.follow();
       checkNotInterrupted(options);
       await continueEventTime(light, options);
       await replaceConsul(inspection.consul.pid, options, log);

@@ -69,6 +69,18 @@ test('requests from before the start do not lead a host to another gateway than 
   expect(astray.map(({ name }) => name)).toEqual([]);
 });
 
+test('a host attaches to the gateway that it has chosen before its swap', async () => {
+  const world = await worldWith(3, 0);
+  const links = Array.from({ length: 20 }, () => world.addHost(0).openLink());
+  const choices = Promise.all(links.map((link) => link.chosen()));
+  await world.pass(1000);
+  const chosen = await choices;
+  for (const link of links) link.start();
+  await world.pass(1000);
+  expect(links.map(({ gateway, isAttached }) => isAttached && gateway)).toEqual(chosen);
+  expect(new Set(chosen).size).toBe(3);
+});
+
 test('after a mass death, the hosts of a gateway with a full core keep their state for five minutes at most', async () => {
   const world = await worldWith(1, 12);
   world.gateway(0).propose({ kind: 'set-tag', name: coreTag, value: 'full' });

@@ -236,6 +236,14 @@ export class SimHost {
 
   /** `requests`: so many ask for a gateway before the link starts, as the agent's watches do. */
   start(requests = 0): this {
+    const link = this.openLink();
+    for (let i = 0; i < requests; i++) void link.chosen();
+    link.start();
+    return this;
+  }
+
+  /** A link that is not started yet. */
+  openLink(): GatewayLink {
     const { fleet, rng } = this.#world;
     const run = (this.#run += 1);
     const ports: RunnerPorts = {
@@ -275,9 +283,7 @@ export class SimHost {
       ports,
       log: silent,
     });
-    for (let i = 0; i < requests; i++) void this.link.chosen();
-    this.link.start();
-    return this;
+    return this.link;
   }
 
   /** Ends the process. Its requests stay on their way. */
