@@ -295,7 +295,8 @@ function problemsOf(status: StatusView, nowMs: number): readonly string[] {
   const failed = Members.filter(({ State }) => State === 'failed').map(({ Name }) => Name);
   const lagging = Origins.filter((origin) => isLagging(origin, status));
   const others = Origins.filter((origin) => !lagging.includes(origin));
-  const behind = others.filter(({ Missing }) => Missing > 0).length;
+  // Under load some entries are always on their way.
+  const behind = others.filter(({ Missing, AgeMs }) => Missing > 0 && (AgeMs ?? Infinity) > lagMsMin).length;
   // After either side has started or returned, the first proof takes an exchange of heartbeats.
   const justMet = new Set(
     Members.filter(
