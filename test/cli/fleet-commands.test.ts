@@ -276,6 +276,11 @@ describe('status', () => {
     expect((await grapevine('status')).out).toContain(advice);
   });
 
+  test('asks for no attention while an entry is on its way', async () => {
+    fleet.originList = [originView('b', { missing: 1, gaps: [{ from: 9, to: 9 }], ageMs: 2000 })];
+    expect((await grapevine('status')).code).toBe(0);
+  });
+
   test('lists what needs a person, and exits with 3', async () => {
     fleet.change('b', { state: 'failed' });
     fleet.zoneList.push(zoneView('eu/', 'b', { reachable: false, problem: 'b is not reachable' }));
