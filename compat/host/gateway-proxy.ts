@@ -60,6 +60,8 @@ const outageMs = 30_000;
 /** By these a gateway refuses commands that a foreign page sends to the agent. */
 const ofBrowsers = ['origin', 'sec-fetch-site'];
 const attemptsMax = 4;
+/** A gateway that stops refuses new connections a moment before it refuses heartbeats. */
+const refusedMsMax = 3000;
 const ownBytesMax = 64 * 1024 * 1024;
 
 /** A request that has no response after this time makes the agent send a heartbeat, so that it finds a sick gateway early. */
@@ -284,6 +286,7 @@ export class GatewayProxy {
     journey.isIdempotent = isIdempotent(request);
     // A DNS answer needs no attachment, which takes longer over a far link than a resolver waits.
     const isUrgent = ownReadHeader in request.headers && request.blocksMs === undefined;
+    let refusedUntilMs: number | undefined;
     for (let failures = 0; ;) {
       const mayGo = link.isAttached || (isUrgent && failures === 0 && link.gateway !== undefined);
       const gateway = mayGo ? link.gateway : await link.chosen();
@@ -324,7 +327,10 @@ export class GatewayProxy {
       const isRepeatable = sent.unsent || hasWholeBody(request);
       if (!journey.isIdempotent && !sent.unsent)
         return `rpc error making call: ${gateway}: ${sent.why}; the write may have been applied`;
-      if (!isRepeatable || failures === attemptsMax)
+      const isRefused =
+        sent.unsent && performance.now() < (refusedUntilMs ??= performance.now() + refusedMsMax);
+      if (isRefused && failures >= attemptsMax) await delay(gatewayPollMs);
+      else if (!isRepeatable || failures >= attemptsMax)
         return sent.unsent ? noServers : `rpc error making call: ${gateway}: ${sent.why}`;
     }
   }

@@ -111,6 +111,7 @@ export class HttpServer {
   readonly #plain: PlainConnections;
   readonly #multiplexed = new MultiplexServer((req, res) => this.#serveMultiplexed(req, res));
   #pages: RequestListener | undefined;
+  #isClosing = false;
 
   constructor(options: HttpServerOptions) {
     this.#options = options;
@@ -293,6 +294,7 @@ export class HttpServer {
    * destroyed.
    */
   async close(graceMs: number): Promise<void> {
+    this.#isClosing = true;
     clearInterval(this.#sweep);
     clearInterval(this.#bodySweep);
     const closed = this.#servers.map(async (server) => {
@@ -340,6 +342,8 @@ export class HttpServer {
    * connection.
    */
   #onRequest(req: IncomingMessage, res: ServerResponse): void {
+    // Node keeps a connection that was busy when the stop began. A host would go on taking this gateway for a sound one.
+    if (this.#isClosing) res.setHeader('Connection', 'close');
     const { socket } = req;
     const pipeline = this.#pipelines.get(socket);
     if (pipeline === undefined) {

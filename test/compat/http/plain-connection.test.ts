@@ -214,6 +214,19 @@ describeNeeding(['openssl'], 'connections of the HTTP server', () => {
     await fixture.close();
   });
 
+  test("in a graceful stop, a busy connection of Node's server ends with its next response", async () => {
+    const fixture = await new HttpFixture({ routes, server: { answersPlain: false } }).open();
+    const client = await fixture.raw();
+    client.write(get('/v1/kv/a?index=1&wait=100ms'));
+    await fixture.untilWaiting(1);
+    const stopped = fixture.server.close(3_600_000);
+    await client.until((text) => text.includes('404'));
+    client.write(get('/v1/kv/b'));
+    await Promise.all([client.closed, stopped]);
+    expect(client.text.match(/^Connection: close/gm)).toHaveLength(1);
+    await fixture.close();
+  });
+
   test('a graceful stop closes a connection as soon as a slow client has read its answer', async () => {
     const fixture = await new HttpFixture().open();
     const value = 'x'.repeat(500_000);

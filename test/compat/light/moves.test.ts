@@ -99,6 +99,20 @@ describeNeeding(['openssl'], 'the client of a light agent', () => {
     },
   );
 
+  test('a write waits for the move from a gateway that refuses connections, and still responds to heartbeats', async () => {
+    const [from, to] = [await gatewayWith({}), await gatewayWith({})];
+    closing.shift()?.();
+    let beats = 0;
+    const link = {
+      isAttached: true,
+      gateway: from.url,
+      beat: () => void (link.gateway = ++beats < 6 ? from.url : to.url),
+    };
+    const { reply } = newProxy(link).pass(apiRequest('PUT', '/v1/kv/a'));
+    await respond(to.held, 200, 'true');
+    expect([(await reply).status, beats]).toEqual([200, 6]);
+  });
+
   test('a move to a better gateway restarts a watch, and only those reads that the old one does not end', async () => {
     const [from, to] = [await gatewayWith({}), await gatewayWith({})];
     const link = { isAttached: true, gateway: from.url, beat: () => undefined };
