@@ -376,9 +376,10 @@ export class Attachments {
     // A token that was refused, or could not be resolved, may be accepted by now.
     if (attachment.isIncomplete) this.#compare(attachment);
     if (state === undefined) return this.#answer(attachment, unchanged);
+    const { ports } = this.#options;
+    const startMs = ports.monoMs();
     return new Promise<Omit<Admitted, 'entries'>>((resolve, reject) => {
-      const { ports } = this.#options;
-      const dueMs = ports.monoMs() + answerMsMax - roundTripMs;
+      const dueMs = startMs + answerMsMax - roundTripMs;
       // The agent cannot move while it waits, so it hears at once that this gateway is hindered.
       const look = (): void => {
         if (ports.monoMs() >= dueMs || this.#fitness.hindrance !== undefined)
@@ -389,7 +390,11 @@ export class Attachments {
       void this.#update(attachment, state, token)
         .then(resolve, reject)
         .finally(() => cancel());
-    }).then((result) => (this.#byId.has(id) ? this.#answer(attachment, result) : detached));
+    }).then((result) =>
+      this.#byId.has(id)
+        ? { ...this.#answer(attachment, result), tookMs: ports.monoMs() - startMs }
+        : detached,
+    );
   }
 
   /** A host without a token could not register again. So when it is only stopped, it keeps its node and its secret. */

@@ -436,7 +436,8 @@ export class GatewayLink {
       );
       this.#patience.waited(sentMs, ports.monoMs());
       if (answer.kind === 'attached') {
-        [beats, shortestMs] = [beats + 1, Math.min(shortestMs, ports.monoMs() - sentMs)];
+        const wayMs = Math.max(0, ports.monoMs() - sentMs - (answer.tookMs ?? 0));
+        [beats, shortestMs] = [beats + 1, Math.min(shortestMs, wayMs)];
         this.#accept(gateway, answer, hasState, sentMs - heartbeatMs);
         continue;
       }

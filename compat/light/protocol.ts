@@ -120,7 +120,7 @@ export interface HeartbeatRequest {
   readonly responses?: readonly ResponseCount[] | undefined;
   /** The number of regions among which the host has chosen its own; 0 while it is choosing, or has failed over to another region. */
   readonly regions?: number | undefined;
-  /** The shortest time of a heartbeat in this attachment, once there were a few. */
+  /** The shortest time of a heartbeat in this attachment, without `tookMs`, once there were a few. */
   readonly roundTripMs?: number | undefined;
   /** See `GatewayList.hasHomeSeed`. */
   readonly hasHomeSeed?: boolean | undefined;
@@ -153,6 +153,8 @@ export type Answer =
       readonly blocked: readonly Blocked[];
       /** The state in the request is not published yet, or not all of it: the next heartbeat repeats it. */
       readonly isPending: boolean;
+      /** How long the gateway has worked on the state in the request. That time is no distance. */
+      readonly tookMs?: number;
       readonly events: readonly SentEvent[];
       /** The gateway cannot deliver Consul's events, so the agent forwards requests for their list. */
       readonly eventsAtSource: boolean;

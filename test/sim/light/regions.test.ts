@@ -47,6 +47,18 @@ test('a host that attaches to a gateway with a full core is called far only if i
   expect(displaced(world, 0)).toEqual([`${far.name} far`]);
 });
 
+test('a host that changes its state with every heartbeat is called far only for its distance', async () => {
+  const world = await worldOf(1);
+  const [near, far] = [world.addHost(0).start(), world.addHost(1).start()];
+  await world.pass(1000);
+  for (let n = 0; n < 40; n++) {
+    world.fleet.slowDown(world.gateway(0), Infinity, 40);
+    for (const host of [near, far]) host.set(`job-${n}`, 'passing');
+    await world.pass(500);
+  }
+  expect(displaced(world, 0)).toEqual([`${far.name} far`]);
+});
+
 test('a new region whose first responses are slow still gets its hosts', async () => {
   const world = await worldOf(1);
   const host = world.addHost(1).start();
