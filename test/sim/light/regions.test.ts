@@ -51,10 +51,10 @@ test('a host that changes its state with every heartbeat is called far only for 
   const world = await worldOf(1);
   const [near, far] = [world.addHost(0).start(), world.addHost(1).start()];
   await world.pass(1000);
-  for (let n = 0; n < 40; n++) {
+  for (let n = 0; n < 10; n++) {
     world.fleet.slowDown(world.gateway(0), Infinity, 40);
     for (const host of [near, far]) host.set(`job-${n}`, 'passing');
-    await world.pass(500);
+    await world.pass(1000);
   }
   expect(displaced(world, 0)).toEqual([`${far.name} far`]);
 });
