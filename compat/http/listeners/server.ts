@@ -345,6 +345,8 @@ export class HttpServer {
     // Node keeps a connection that was busy when the stop began. A host would go on taking this gateway for a sound one.
     if (this.#isClosing) res.setHeader('Connection', 'close');
     const { socket } = req;
+    // No response can follow the last one, so the client would repeat a write that was applied.
+    if (socket.writableEnded) return;
     const pipeline = this.#pipelines.get(socket);
     if (pipeline === undefined) {
       this.#pipelines.set(socket, { latest: res, waiting: 0, bounded: false });
@@ -372,7 +374,7 @@ export class HttpServer {
     }
     before.once('close', () => {
       pipeline.waiting -= 1;
-      if (socket.destroyed) return;
+      if (socket.destroyed || socket.writableEnded) return;
       if (pipeline.waiting === pipelinedMax - 1) socket.resume();
       this.#serve(req, res);
     });

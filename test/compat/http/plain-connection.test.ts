@@ -3,6 +3,7 @@ import * as fc from 'fast-check';
 import { readTls } from '../../../compat/connections/listener-tls.ts';
 import { healthRoutes } from '../../../compat/routes/catalog/health.ts';
 import { kvRoutes } from '../../../compat/routes/kv/kv.ts';
+import { Kind } from '../../../src/state/kinds.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { describeNeeding } from '../../support/tools.ts';
 import { get, HttpFixture, putText } from './http-fixture.ts';
@@ -214,15 +215,16 @@ describeNeeding(['openssl'], 'connections of the HTTP server', () => {
     await fixture.close();
   });
 
-  test("in a graceful stop, a busy connection of Node's server ends with its next response", async () => {
+  test("in a graceful stop, a busy connection of Node's server ends with its next response, and applies no later write", async () => {
     const fixture = await new HttpFixture({ routes, server: { answersPlain: false } }).open();
     const client = await fixture.raw();
     client.write(get('/v1/kv/a?index=1&wait=100ms'));
     await fixture.untilWaiting(1);
     const stopped = fixture.server.close(3_600_000);
     await client.until((text) => text.includes('404'));
-    client.write(get('/v1/kv/b'));
+    client.write(get('/v1/kv/b') + putText('/v1/kv/unanswered', 'v'));
     await Promise.all([client.closed, stopped]);
+    expect(fixture.context.view.get(Kind.kv, 'unanswered')).toBeUndefined();
     expect(client.text.match(/^Connection: close/gm)).toHaveLength(1);
     await fixture.close();
   });
