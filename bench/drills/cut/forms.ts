@@ -18,15 +18,7 @@ export interface Form {
 const whole = { isSmall: false, writesPerSecond: 20 };
 
 export const forms = {
-  // Until the cutover three Consuls run beside three gateways. With the whole ledger they fill two cores, and hosts then refuse their swap.
-  'in-place': {
-    ...whole,
-    installer: securePackage,
-    isInPlace: true,
-    servers: 3,
-    gateways: { eu: 3, us: 3 },
-    writesPerSecond: 10,
-  },
+  'in-place': { ...whole, installer: securePackage, isInPlace: true, servers: 3, gateways: { eu: 3, us: 3 } },
   // Both regions have gateways beside Consul from the start. Two cores cannot carry nine servers, and the other form has three of each.
   separate: {
     ...whole,
