@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
-import { availableParallelism, loadavg } from 'node:os';
 import { join } from 'node:path';
-import { must } from '../../src/kernel/assert.ts';
 import { Rng } from '../sim/lib/rng.ts';
 import { patientFlags } from '../support/patience.ts';
 import { seed } from '../support/seed.ts';
@@ -109,19 +107,8 @@ export class Operator {
       await site.untilWritable(down);
     }
     await again(0, '== Done');
-    if (said.includes('has named a problem for a minute')) this.#acceptFullCores(said);
-    assert.doesNotMatch(said, /Forced:|Welcome|Goodbye|\bNaN\b/);
+    assert.doesNotMatch(said, /has named a problem for a minute|Forced:|Welcome|Goodbye|\bNaN\b/);
     for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
     return said;
-  }
-
-  /** All machines of a site share this one's cores. While those are overloaded, the status is right to name a full core. */
-  #acceptFullCores(said: string): void {
-    const problems = said.match(/^ {2}! .*/gm) ?? [];
-    const isOverloaded = must(loadavg()[1]) > availableParallelism();
-    const areFullCores =
-      problems.length > 0 && problems.every((each) => /! the core of \S+ is full/.test(each));
-    assert.ok(isOverloaded && areFullCores, `the status has named a problem:\n${said}`);
-    this.report(`The operator accepts this:${problems[0]}`);
   }
 }
