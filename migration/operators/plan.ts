@@ -372,7 +372,7 @@ async function needsOf(
   const needs: Need[] = [];
   if (!isTrial(context)) needs.push({ phase: 'local-reads', ...nameless(balancerText) });
   if (locks > 0) {
-    const what = `${plural(locks, 'lock')} held: each holder must use a gateway or a swapped host by then. The cutover keeps these locks, but a swap of the holder's host does not`;
+    const what = `${plural(locks, 'lock')} held: each holder must use a gateway or a swapped host by then. The cutover keeps these locks, and so does a swap of the holder's host with -keep-node`;
     needs.push({ phase: 'cutover', ...nameless(what) });
   }
   if (!acl || isTrial(context)) return needs;
