@@ -3,6 +3,7 @@ import type { Judged } from './judge-metric.ts';
 import type { Report } from './model.ts';
 import { msText, rateText } from './number-text.ts';
 import { quantile } from './evidence/histogram.ts';
+import { slowConsul } from './response-metrics.ts';
 import { unlistedFailures } from './responses.ts';
 import { slowdownOf } from './staleness-metrics.ts';
 
@@ -61,7 +62,7 @@ const figures: readonly Figure[] = [
     },
     text: msText,
     changeMin: 50,
-    cause: 'Consul, or the link to it, is slow',
+    cause: slowConsul,
   },
   {
     name: 'bypass-writes',

@@ -19,6 +19,7 @@ import { gateLine, gatesState, ruleName } from './gates.ts';
 import { visible } from './html/markup.ts';
 import type { Gate, Report, ReportDifference } from './model.ts';
 import { nextCommands } from './next-commands.ts';
+import { slowConsul } from './response-metrics.ts';
 import { failedHostTexts } from './subjects/health-changes.ts';
 
 // What `grapevine report` prints. Names and reasons come from a file, so their control characters are escaped.
@@ -227,11 +228,16 @@ function causesOf({ newDifferences, metrics }: Comparison): readonly string[] {
     .flatMap(({ cause }) => cause?.text ?? []);
   const explainsDelays = newDifferences.some(({ cause }) => /paused|gateway-down/.test(cause?.name ?? ''));
   const blamed = metrics.filter(({ cause }) => cause !== undefined);
+  // Few reads are compared while Consul is slow, so only its responses to clients may show that.
+  const rankedAs = ({ name, cause }: (typeof blamed)[number]): string =>
+    cause === slowConsul ? 'source-latency' : name;
   const causes = blamed.flatMap((metric) => {
     const fault = faults.find((names) => names.some((each) => each.test(metric.name)));
     if (fault === faults[0] ? explainsDelays : known.length > 0 && /persistent|transient/.test(metric.name))
       return [];
-    const [root = metric] = (fault ?? []).flatMap((each) => blamed.filter(({ name }) => each.test(name)));
+    const [root = metric] = (fault ?? []).flatMap((each) =>
+      blamed.filter((other) => each.test(rankedAs(other))),
+    );
     return root.cause ?? [];
   });
   // The headline gives the first cause for the first metric.

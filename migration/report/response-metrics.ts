@@ -92,6 +92,8 @@ const unknownNames: Harm = {
   cause: () => 'the DNS token lacks a permission, or services have no healthy instance',
 };
 
+export const slowConsul = 'Consul, or the link to it, is slow';
+
 /**
  * The share of responses above each bound is compared with the first window's share above half of it: above 200 ms now with above
  * 100 ms then. So a small shift across a bound does not count.
@@ -110,9 +112,7 @@ const delaysOf = (unexplainedMs: (row: Responses[number]) => number): readonly H
       isClear: (hits, rows) => ms >= 800 && total(hits) >= Math.max(5, shareRiseMin * total(rows)),
       text: (hits) => `took ${msText(Math.min(...hits.map(({ fromMs }) => fromMs ?? ms)))} or longer`,
       cause: (by) =>
-        by === 'consul'
-          ? 'Consul, or the link to it, is slow'
-          : 'the gateways are busy, or wait for Consul or for each other',
+        by === 'consul' ? slowConsul : 'the gateways are busy, or wait for Consul or for each other',
     }));
 
 export function responseMetricsOf(first: Report, second: Report, limits: DiffLimits): readonly Judged[] {

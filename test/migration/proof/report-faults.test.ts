@@ -61,8 +61,7 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
     fleet = await ReferenceFleet.start({
       source: consul,
       layout: 'one region',
-      // With these TTLs the gateways miss a change of a policy that is made at Consul.
-      serverConfig: { acl: { token_ttl: '1h', policy_ttl: '1h' }, migration: { shadow: { percent: 100 } } },
+      serverConfig: { migration: { shadow: { percent: 100 } } },
       prepare: (machine) => {
         const site = JSON.parse(readFileSync(join(machine.directory, 'x-site.json'), 'utf8')) as object;
         machine.write('x-site.json', JSON.stringify({ ...site, migration: { source } }));
@@ -199,8 +198,8 @@ describeRealConsul('`report diff` on the reference fleet in local-reads, with th
       heal: () => operator.json(`${base}/breaker`, { prefix: '', allow: true }),
     },
     {
-      what: 'a token with other permissions',
-      cause: /give this client's token different permissions/,
+      what: 'a token that loses a permission at Consul',
+      cause: /a token lacks a permission/,
       plant: () => addRule('app', 'key "app/7" { policy = "deny" }'),
       heal: () => addRule('app', ''),
     },
