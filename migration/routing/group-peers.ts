@@ -39,6 +39,7 @@ interface Peer {
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
  * 4. A server that has made no call of rule 2 for a second no longer trusts its copy, so writes do not wait for it. The reply to
  *    its next call waits in their place. A server that still replies is waited for: it may not count this server among its own.
+ * 5. After a step back, writes are announced for as long as another server makes those calls, and so lacks the step.
  */
 export class GroupPeers {
   readonly #context: PartContext;
@@ -99,7 +100,9 @@ export class GroupPeers {
   /** Rule 1, also for prepared queries. `stored`: what the write has changed. Undefined: this server lacks it too. */
   async announce(stored: readonly Register[] | undefined): Promise<void> {
     const { gateway, phases } = this.#context;
-    if (phases.catalog?.phase !== 'local-reads') return;
+    const nowMs = gateway.clock.monoMs();
+    const isTrusting = ({ heardMs }: Peer): boolean => nowMs - heardMs < writtenMsMax;
+    if (phases.catalog?.phase !== 'local-reads' && !this.#peers.values().some(isTrusting)) return;
     const rows = stored?.flatMap(({ kind, key }) => {
       const row = gateway.view.get(kind, key);
       return row === undefined ? [] : { kind, key, term: row.term, timeline: row.timeline, stamp: row.stamp };
