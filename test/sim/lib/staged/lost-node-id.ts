@@ -31,10 +31,12 @@ export async function lostNodeId(stage: Stage): Promise<void> {
   });
   if ((await stage.command(rng.pick(fleet.gateways), attach(1, 'passing')))?.kind !== 'catalog') return;
   await stage.sleep(rng.exponential(1500));
-  // After the catalog's cutover, the registration does not reach Consul.
-  if (fleet.up.some((gateway) => authorityOf(catalog.phaseOf(gateway)) === 'here')) return;
+  // After the catalog's cutover, the registration does not reach Consul. The host's attachment then restores the ID, and this scene has none.
+  const isCutOver = (): boolean =>
+    fleet.up.some((gateway) => authorityOf(catalog.phaseOf(gateway)) === 'here');
+  if (isCutOver()) return;
   const headers = { [nodeHeader]: name };
-  if ((await stage.put('/v1/catalog/register', node, headers))?.status !== 200) return;
+  if ((await stage.put('/v1/catalog/register', node, headers))?.status !== 200 || isCutOver()) return;
   stage.count('node registered without its ID');
   const created = await stage.put('/v1/session/create', { Node: name }, headers);
   if (created?.text.includes("another host's"))
