@@ -1,4 +1,4 @@
-import type { PhaseRule } from '../../src/state/migration/phases.ts';
+import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls, writtenMsMax } from '../calls/table.ts';
@@ -39,7 +39,8 @@ interface Peer {
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
  * 4. A server that has made no call of rule 2 for a second no longer trusts its copy, so writes do not wait for it. The reply to
  *    its next call waits in their place. A server that still replies is waited for: it may not count this server among its own.
- * 5. After a step back, writes are announced for as long as another server makes those calls, and so lacks the step.
+ * 5. After a step back, a server refuses those calls. It announces its writes for one more second, in which a server that lacks the
+ *    step may still trust its copy.
  */
 export class GroupPeers {
   readonly #context: PartContext;
@@ -126,7 +127,10 @@ export class GroupPeers {
 
   /** Rule 4. */
   async #called(from: string | undefined): Promise<null> {
-    const { gateway } = this.#context;
+    const { gateway, phases } = this.#context;
+    const phase = phases.catalog?.phase ?? 'passthrough';
+    if (phase !== 'local-reads' && authorityOf(phase) === 'source')
+      throw new Error(`it is in phase ${phase}`);
     const caller = gateway.gateways().find(({ nodeId }) => nodeId === from);
     if (caller === undefined) return null;
     const peer = this.#peer(caller.nodeName);
