@@ -1,5 +1,5 @@
 /** All machines of a site share this machine's cores, so the swap of a host delays the servers. No test asserts the speed of the cores. */
-const delay = / took [\d.]+ m?s or longer, | got their response after [\d.]+ m?s or more\./;
+const delay = / took [\d.]+ m?s or longer, /;
 
 /** The judge uses each token once more after it has revoked it. A newly swapped host has no earlier refusals to compare those with. */
 export const refusalOfRevokedToken =

@@ -46,9 +46,7 @@ export const inRestartsOfConsul: Losses = {
     const others = (await outsideRestarts(failures, site)).filter(
       (failure) =>
         !(text.test(failure.why) && meets(failure, restarts)) &&
-        !failure.why.endsWith('leadership transfer in progress') &&
-        // A server of Consul before 1.11 begins in that mode, and then refuses to create tokens.
-        !failure.why.endsWith('rpc error making call: The ACL system is currently in legacy mode.'),
+        !failure.why.endsWith('leadership transfer in progress'),
     );
     return others.filter((failure) => !isFirstOnDeadConnection(failure, others, restarts));
   },
