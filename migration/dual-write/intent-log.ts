@@ -123,28 +123,20 @@ export class IntentLog {
     this.#ageSoon();
   }
 
-  /** Stores the intents and repairs that these targets have now. */
-  async #writeIntents(targets: readonly WriteTarget[]): Promise<void> {
-    const intent: StoredEntry = { cause: 'intent', sinceMs: this.#gateway.clock.fleetMs() };
-    const open = targets.filter((target) => this.#intents.has(target) || this.#repairs.has(target));
-    for (const target of open) if (this.#intents.has(target)) this.#intents.set(target, 'written');
-    if (open.length > 0)
-      await this.#propose({ puts: open.map((target) => put(target, this.#repairs.get(target) ?? intent)) });
-  }
-
   #ageSoon(): void {
     if (this.#isTimed) return;
     this.#isTimed = true;
     void this.#gateway.clock.sleep(unwrittenMs).then(() => {
       this.#isTimed = false;
-      const aged: WriteTarget[] = [];
+      const open: StoredEntry = { cause: 'intent', sinceMs: this.#gateway.clock.fleetMs() };
+      const puts = [];
       for (const [target, intent] of this.#intents) {
-        if (intent === 'aged') aged.push(target);
-        if (intent !== 'new') continue;
-        this.#intents.set(target, 'aged');
-        this.#ageSoon();
+        if (intent === 'written') continue;
+        this.#intents.set(target, intent === 'new' ? 'aged' : 'written');
+        if (intent === 'new') this.#ageSoon();
+        else puts.push(put(target, this.#repairs.get(target) ?? open));
       }
-      return this.#writeIntents(aged);
+      if (puts.length > 0) this.#propose({ puts });
     });
   }
 
@@ -189,17 +181,17 @@ export class IntentLog {
       const repair = this.#repairs.get(target);
       return repair === undefined ? [] : [put(target, repair)];
     });
-    if (puts.length > 0) void this.#propose({ puts });
+    if (puts.length > 0) this.#propose({ puts });
   }
 
   #forget(targets: readonly WriteTarget[]): void {
     if (targets.length === 0) return;
-    void this.#propose({ deletes: targets.map((key) => ({ kind: Kind.openDualWrite, key })) });
+    this.#propose({ deletes: targets.map((key) => ({ kind: Kind.openDualWrite, key })) });
   }
 
-  /** Never rejects: if the change is lost, replication still finds the write. */
-  async #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): Promise<void> {
-    await this.#gateway
+  /** Nobody waits for the change. If it is lost, replication still finds the write. */
+  #propose(change: Partial<Pick<LocalCommand, 'puts' | 'deletes'>>): void {
+    this.#gateway
       .propose({ kind: 'local', puts: [], deletes: [], catalog: [], ...change })
       .catch(() => undefined);
   }

@@ -105,7 +105,6 @@ export class TermCheckedTxns {
   /** `rules`: the phase rules whose term keys the transaction checks. */
   async #send(plan: TxnPlan, rules: TxnPlan['rules']): Promise<TxnOutcome> {
     const { ops, token } = plan;
-    if (ops === undefined) return { kind: 'no-txn' };
     for (let attempt = 0; attempt < attemptsMax; attempt += 1) {
       const checks: IndexCheck[] = [];
       for (const rule of rules) {

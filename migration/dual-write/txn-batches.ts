@@ -90,7 +90,7 @@ export class TxnBatches {
       return;
     }
     try {
-      const ops = batch.flatMap(({ plan }) => plan.ops ?? []);
+      const ops = batch.flatMap(({ plan }) => plan.ops);
       const isAbandoned = (): boolean => batch.some(({ plan }) => plan.request.isAbandoned?.() === true);
       const outcome = await this.#sendTxn({ ...first.plan, ops, request: { isAbandoned } });
       if (
@@ -122,6 +122,6 @@ function nextBatch(waiting: readonly Waiting[]): readonly Waiting[] {
   return end < 0 ? waiting : waiting.slice(0, end);
 }
 
-function bytesOf({ ops = [] }: TxnPlan): number {
+function bytesOf({ ops }: TxnPlan): number {
   return ops.reduce((sum, op) => sum + op.length, 0);
 }

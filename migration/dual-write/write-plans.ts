@@ -44,8 +44,8 @@ export interface TxnPlan {
   /** The token that Consul checks. */
   readonly token: string;
   readonly rules: readonly PhaseRule[];
-  /** The clients' operations as JSON; undefined: the write cannot be sent as a transaction. */
-  readonly ops: readonly string[] | undefined;
+  /** The clients' operations as JSON. */
+  readonly ops: readonly string[];
   readonly targets: readonly WriteTarget[];
   readonly deletes: boolean;
   readonly request: Pick<ApiRequest, 'isAbandoned'>;
@@ -86,16 +86,24 @@ export function planWrite(
   command: Command,
   rules: readonly PhaseRule[],
 ): WritePlan | undefined {
+  const operations = planOperations(context, request, command);
+  const startedMs = context.gateway.clock.monoMs();
+  return operations && { request, token: forwardedToken(request.token), startedMs, rules, ...operations };
+}
+
+type Operations = Omit<WritePlan, 'request' | 'token' | 'startedMs' | 'rules'>;
+
+function planOperations(context: PlanContext, request: ApiRequest, command: Command): Operations | undefined {
   switch (command.kind) {
     case 'kv-put':
-      return planPut(context, request, command, rules);
+      return planPut(context, request, command);
     case 'kv-delete':
     case 'kv-delete-tree':
-      return planDelete(context, request, command, rules);
+      return planDelete(context, request, command);
     case 'txn': {
       const body = parseJson(Buffer.from(request.body).toString());
       if (!body.ok || !Array.isArray(body.value)) return undefined;
-      return planTxn(context, request, body.value, command.ops, rules);
+      return planTxn(context, request, body.value, command.ops);
     }
     default:
       return undefined;
@@ -105,20 +113,11 @@ export function planWrite(
 const noKeys: ReadonlySet<string> = new Set();
 const comparingVerbs: ReadonlySet<string> = new Set(['cas', 'delete-cas', 'check-index']);
 
-function planPut(
-  context: PlanContext,
-  request: ApiRequest,
-  command: KvPut,
-  rules: readonly PhaseRule[],
-): WritePlan {
+function planPut(context: PlanContext, request: ApiRequest, command: KvPut): Operations {
   const { key, mode, value } = command;
   const index = mode.kind === 'cas' ? sourceIndex(context, key, mode.index) : 0n;
   const pretty = request.query.has('pretty');
   return {
-    request,
-    token: forwardedToken(request.token),
-    startedMs: context.gateway.clock.monoMs(),
-    rules,
     ops: [putOp(command, index)],
     targets: [keyTarget(key)],
     shares: mode.kind === 'plain',
@@ -136,21 +135,12 @@ function planPut(
   };
 }
 
-function planDelete(
-  context: PlanContext,
-  request: ApiRequest,
-  command: KvDelete,
-  rules: readonly PhaseRule[],
-): WritePlan {
+function planDelete(context: PlanContext, request: ApiRequest, command: KvDelete): Operations {
   const pretty = request.query.has('pretty');
   const tree = command.kind === 'kv-delete-tree';
   const cas = tree ? undefined : command.cas;
   const index = tree || cas === undefined ? 0n : sourceIndex(context, command.key, cas);
   return {
-    request,
-    token: forwardedToken(request.token),
-    startedMs: context.gateway.clock.monoMs(),
-    rules,
     ops: [deleteOp(command, index)],
     targets: [tree ? treeTarget(command.prefix) : keyTarget(command.key)],
     shares: false,
@@ -174,17 +164,12 @@ function planTxn(
   request: ApiRequest,
   items: readonly JsonValue[],
   ops: readonly TxnOp[],
-  rules: readonly PhaseRule[],
-): WritePlan {
+): Operations {
   const pretty = request.query.has('pretty');
   const { targets, deletes } = changesOf(ops);
   const known = withSourceIndexes(items, (key, index) => sourceIndex(context, key, index));
   const changed = known.some((item, at) => item !== items[at]);
   return {
-    request,
-    token: forwardedToken(request.token),
-    startedMs: context.gateway.clock.monoMs(),
-    rules,
     targets,
     deletes,
     ops: known.map((item) => renderJson(item)),
