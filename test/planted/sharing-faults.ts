@@ -23,7 +23,7 @@ export const sharingFaults: readonly PlantedFault[] = [
     name: 'sharing: a token is written before its policies',
     file: 'src/sharing/copy-writer.ts',
     change: ['linksOf(feed, row).filter((key) => !ready.has(key))', '[] as string[]'],
-    caughtBy: simulation,
+    caughtBy: ['sim/sharing/copies', 'get no token before its policy'],
   },
   {
     name: 'sharing: a policy is deleted before its tokens have changed',

@@ -1,5 +1,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { defaultBudgets } from '../../../src/sharing/budgets.ts';
+import { fetchRowsMax } from '../../../src/sharing/messages.ts';
 import { aclKey, findAcl, getAcl, isOver, type AclToken } from '../../../src/state/acl/values.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { aclFeed, followOfServices, servicesFeed } from '../../../src/state/sharing/settings.ts';
@@ -129,6 +130,26 @@ describe('copied ACLs', () => {
       /^sealed:[\w-]{43}:none:A+$/,
     );
     expect(world.sent).not.toContain(aclKey('token', local));
+  });
+
+  test('get no token before its policy, although a copy takes several fetches', async () => {
+    const world = new World(2);
+    const [home, follower] = [world.datacenter(0), world.datacenter(1)];
+    bootstrap(home);
+    share(home, [], true);
+    const links = Array.from({ length: fetchRowsMax }, () => addPolicy(home)).map(
+      (policy) => [putToken(home, [policy]), policy] as const,
+    );
+    const early = new Set<string>();
+    world.onCommit = ({ datacenter, isWriter }) => {
+      if (datacenter !== follower || !isWriter) return;
+      for (const [token, policy] of links)
+        if (has(follower.view, 'token', token) && !has(follower.view, 'policy', policy)) early.add(token);
+    };
+    follower.follow(home, aclFeed);
+    await world.run(20_000);
+    const missing = links.filter(([token]) => !has(follower.view, 'token', token));
+    expect([early.size, missing.length]).toEqual([0, 0]);
   });
 
   test('take a token whose policy is missing at home too', async () => {
