@@ -10,8 +10,8 @@
 //
 // A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
-// The owner of the root zone is told and asked in any region, because its own log lacks logouts. Of a group, a majority must reply.
-// A later owner begins with all logs that the earlier one had. Other gateways of other regions get the change with the log.
+// The owner of the root zone is told and asked in any region, because its own log lacks logouts. Of a group, a majority must reply,
+// and the leader must be told. A later owner begins with all logs that this leader had. Other gateways of other regions get the change with the log.
 
 import * as z from 'zod/mini';
 import { inTime } from '../../src/kernel/clock.ts';
@@ -21,7 +21,7 @@ import type { LogPosition } from '../../src/node/requests/rpc-messages.ts';
 import type { MemberView } from '../fleet/fleet-port.ts';
 import type { GossipFleet } from '../fleet/gossip-fleet.ts';
 import { isLive } from '../fleet/member-status.ts';
-import { rootServers, rootZone } from '../fleet/root-zone.ts';
+import { rootLeaderId, rootServers, rootZone } from '../fleet/root-zone.ts';
 import type { ApiRequest } from '../wire/http.ts';
 import { otherMembers } from './servers.ts';
 
@@ -96,7 +96,11 @@ export class Revocations {
       if (!neighbours.some(isSilent)) return true;
       const [root, term] = [rootServers(this.#fleet), rootZone(this.#fleet)?.term];
       await Promise.all(root.filter(({ facts }) => facts.region !== self.region).map(send));
-      const isRootTold = 2 * root.filter(isSilent).length < root.length && (await this.#isRootUnder(term));
+      const silent = root.filter(isSilent).map(({ facts }) => facts.id);
+      const isRootTold =
+        2 * silent.length < root.length &&
+        (await this.#isRootUnder(term)) &&
+        !silent.includes(rootLeaderId(this.#fleet) ?? '');
       // Until its reply, a gateway may have renewed the trust of one that is silent.
       await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
       if (isRootTold && !this.#isQuorum(neighbours.filter(isSilent))) return true;

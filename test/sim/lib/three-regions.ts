@@ -90,7 +90,7 @@ export class ThreeRegions {
 
   /** Resolves as a client's renewal at that gateway does. */
   renewing(gateway: SimGateway, session: string): Promise<unknown> {
-    return this.#inProcess(gateway, async (its) => (await its.find(session)) ?? its.renew(session));
+    return this.inProcess(gateway, async (its) => (await its.find(session)) ?? its.renew(session));
   }
 
   /** The HTTP API of a gateway's present process. */
@@ -100,7 +100,7 @@ export class ThreeRegions {
     const sessions = this.quiet.renewals(gateway);
     const context = { ...contextOf(life), sessions, sessionSearch: sessions };
     const http = simHttp(life, { context, onDefect: (error) => assert(false, String(error)) });
-    return (...request) => this.#inProcess(gateway, () => http(...request));
+    return (...request) => this.inProcess(gateway, () => http(...request));
   }
 
   /** What a gateway writes when a host attaches to it. */
@@ -111,13 +111,14 @@ export class ThreeRegions {
     return { kind: 'attached-node', op: 'attach', entries, health, retagged: [], generation };
   }
 
-  #serveRenewals(gateway: SimGateway): void {
-    gateway.process.services.renewSession = (id) => this.#inProcess(gateway, (its) => its.renewForPeer(id));
-  }
-
-  #inProcess<T>(gateway: SimGateway, work: (renewals: SessionRenewals) => T | Promise<T>): Promise<T> {
+  /** Runs code in a gateway's process. */
+  inProcess<T>(gateway: SimGateway, work: (renewals: SessionRenewals) => T | Promise<T>): Promise<T> {
     const life = { gateway, run: gateway.run, rng: new Rng('') };
     return new Promise((resolve) => this.#time.run(life, () => resolve(work(this.quiet.renewals(gateway)))));
+  }
+
+  #serveRenewals(gateway: SimGateway): void {
+    gateway.process.services.renewSession = (id) => this.inProcess(gateway, (its) => its.renewForPeer(id));
   }
 }
 
