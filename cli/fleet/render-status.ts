@@ -83,7 +83,9 @@ function gateway(
   const health =
     HealthScore === 0 ? (hasProblems ? 'needs attention' : 'healthy') : `slow (score ${HealthScore})`;
   const cluster = ClusterID === '' ? 'no cluster' : `cluster ${ClusterID}`;
-  const leader = Leader === '' ? 'the owner of the root zone is not reachable' : `root zone at ${Leader}`;
+  // The port is that of Consul's RPC, on which no gateway listens.
+  const host = Leader.replace(/:\d+$/, '');
+  const leader = host === '' ? 'the owner of the root zone is not reachable' : `root zone at ${host}`;
   return `${self.Name} (${self.Addr}, ${where}), Grapevine ${self.Version}, ${health}\n${cluster}; ${leader}`;
 }
 

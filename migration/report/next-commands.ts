@@ -76,13 +76,7 @@ function withoutStep(report: Report): readonly NextCommand[] {
     ];
   const isAll = report.run.scope === undefined && endedRules(report).length === report.run.phases?.length;
   return isAll
-    ? [
-        next(
-          `migrate finish -from=${shellWord(report.run.source.address)}`,
-          'ends the migration, and with it the rollback',
-        ),
-        rollback,
-      ]
+    ? [next('migrate finish', 'ends the migration, and with it the rollback'), rollback]
     : [rollback];
 }
 

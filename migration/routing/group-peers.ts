@@ -171,7 +171,7 @@ export class GroupPeers {
     this.#isLateLogged = true;
     this.#context.gateway.log.info(
       { why },
-      'a server of the group does not respond: in local-reads, default reads of the catalog are checked at Consul meanwhile',
+      'a server of the group is late, or in another phase: in local-reads, default reads of the catalog are checked at Consul meanwhile',
     );
   }
 

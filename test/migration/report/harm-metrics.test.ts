@@ -196,7 +196,7 @@ test('a missing full comparison is no obstacle either, but a failed one is', () 
 
 test('after the cutover and after finish, the report names that state', () => {
   expect(verdictWord(unrehearsedIn('cutover'))).toBe('CUT OVER');
-  expect(reportText(unrehearsedIn('cutover'))).toContain('grapevine migrate finish -from=');
+  expect(reportText(unrehearsedIn('cutover'))).toMatch(/grapevine migrate finish +#/);
   expect(verdictWord(unrehearsedIn('final'))).toBe('FINISHED');
 });
 
