@@ -201,6 +201,16 @@ test.each(faults)(
   },
 );
 
+test('the diff names different permissions as the cause if only the gateways deny a token', async () => {
+  const site = await new Site().start();
+  const clean = await site.report();
+  site.isDenying = true;
+  await site.readAll();
+  const comparison = compareReports(clean, await site.report(), defaultThresholds);
+  expect(comparisonText(comparison)).toMatch(/give this client's token different permissions/);
+  await site.stop();
+});
+
 describe('a lasting difference', () => {
   test('has its client, its beginning and its end, and counts until the window is restarted', async () => {
     const site = await new Site().start();
