@@ -25,6 +25,7 @@ export interface DnsServerOptions {
   /** See `QueryHandlerOptions`. */
   readonly caller: QueryHandlerOptions['caller'];
   readonly execute: QueryHandlerOptions['execute'];
+  readonly untilWhole?: NonNullable<QueryHandlerOptions['untilWhole']>;
   readonly remote?: NonNullable<QueryHandlerOptions['remote']>;
   readonly copyOf?: NonNullable<QueryHandlerOptions['copyOf']>;
   readonly gatewayKnows?: NonNullable<QueryHandlerOptions['gatewayKnows']>;

@@ -36,6 +36,8 @@ export interface QueryHandlerOptions {
   readonly scheduler: Scheduler;
   /** How up to date this replica is. */
   readonly freshness: () => Freshness;
+  /** See `UnfinishedWrites.untilChanged`. If omitted: there is no replica. */
+  readonly untilWhole?: () => Promise<void> | undefined;
   readonly distanceOf?: RegionDistance;
   /** From 0 up to 1, exclusive. */
   readonly random: () => number;
@@ -230,6 +232,8 @@ export class QueryHandler {
   }
 
   #answerFor(question: Omit<Asked, 'reading'>): Buffer | Promise<Buffer> {
+    const unfinished = this.#options.untilWhole?.();
+    if (unfinished !== undefined) return unfinished.then(() => this.#answerFor(question));
     const { query, transport } = question;
     const reading = new QuestionReads(this.#remote);
     const asked = { ...question, reading };

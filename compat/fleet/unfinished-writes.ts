@@ -8,6 +8,9 @@
 //
 // Outside the owning group, the owner may have gone on and given a lock to a successor. The holder must see that, so reads of one
 // key or of a semaphore wait only for a few seconds there.
+//
+// A restore marks all keys, and begins with the catalog and the sessions. So their readers wait for such a mark too, but only for
+// its first seconds: discovery must go on while the keys follow, and when the owner fails.
 
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead, countSeqs, missingRanges, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
@@ -28,6 +31,8 @@ import { zonesInScope } from './zones-in-scope.ts';
 const silentMsMax = 2000;
 /** With the two seconds until a reader is woken, this is well below the default lock-delay. */
 const lockWaitMsMax = 4000;
+/** A resolver gives up after 5 s. */
+const catalogWaitMsMax = 2000;
 
 interface Open {
   readonly ownerId: string;
@@ -160,7 +165,7 @@ export class UnfinishedWrites {
       this.#clock.monoMs() - open.openedMs >= lockWaitMsMax &&
       !this.#machine.groups.hasSeat(open.ownerId);
     return scopes
-      .filter((scope) => this.#overlaps(scope, open.unfinished) && !(servesLocks && this.#mayBeLock(scope)))
+      .filter((scope) => this.#overlaps(scope, open) && !(servesLocks && this.#mayBeLock(scope)))
       .flatMap((scope) => zonesInScope(this.#machine.replica.zones, scope))
       .find(({ ownerId }) => ownerId === open.ownerId)?.prefix;
   }
@@ -179,7 +184,8 @@ export class UnfinishedWrites {
     return ['.lock', '/.lock'].some((name) => this.#view.get(Kind.kv, scope.prefix + name) !== undefined);
   }
 
-  #overlaps(scope: ReadScope, { prefixes, keys, sessions }: UnfinishedKeys): boolean {
+  #overlaps(scope: ReadScope, { unfinished, openedMs }: Open): boolean {
+    const { prefixes, keys, sessions } = unfinished;
     if (scope.kind === 'key') {
       const { key } = scope;
       const holder = sessions.length > 0 ? getKv(this.#view, key)?.ix : undefined;
@@ -187,7 +193,8 @@ export class UnfinishedWrites {
         prefixes.some((tree) => key.startsWith(tree)) || keys.includes(key) || sessions.includes(holder ?? '')
       );
     }
-    if (scope.kind !== 'prefix') return false;
+    if (scope.kind !== 'prefix')
+      return prefixes.includes('') && this.#clock.monoMs() - openedMs < catalogWaitMsMax;
     const isListed = (key: string): boolean => key.startsWith(scope.prefix);
     const isLocked = (id: string): boolean =>
       this.#view

@@ -1,7 +1,7 @@
 import type { Scheduler } from '../../src/kernel/scheduler.ts';
 import type { ReadScope } from '../wire/read-scope.ts';
 import type { ReadView } from '../../src/state/store.ts';
-import type { Answer, AnswerSteps, Read, StoredBody } from '../wire/http.ts';
+import { readScopes, type Answer, type AnswerSteps, type Read, type StoredBody } from '../wire/http.ts';
 import { KeptPages } from './kept-pages.ts';
 import { Memo, type Query, type Waiter } from './memo.ts';
 import { SmallTrees } from './small-trees.ts';
@@ -101,7 +101,7 @@ export class LiveQueries {
       // The URL is kept as it came, decoded, and in the key.
       size: 4 * requestBytes,
       evaluate: (dependencies, isAbandoned) => {
-        const unfinished = read.scope && !isAbandoned() && this.#untilWhole?.([read.scope]);
+        const unfinished = !isAbandoned() && this.#untilWhole?.(readScopes(read));
         if (unfinished) return unfinished.then(() => query.evaluate(dependencies, isAbandoned));
         const answer = read.evaluate(this.#view, dependencies, this.#pages);
         return 'body' in answer ? { answer } : this.storeBody(answer, isAbandoned);

@@ -1,5 +1,6 @@
 import type { RouteContext } from '../../compat/routes/context.ts';
 import type { HttpServer } from '../../compat/http/listeners/server.ts';
+import { wholeCatalog } from '../../compat/wire/read-scope.ts';
 import type { DnsServer } from '../../compat/dns/dns-server.ts';
 import { listen, listenForHosts } from './listeners.ts';
 import { openHttp } from './open-http.ts';
@@ -77,6 +78,7 @@ export class ClientPorts {
       view: store,
       loop: fleet.loop,
       freshness: (scope) => fleet.port.freshness(fleet.port.clientScope(scope)),
+      untilWhole: () => fleet.port.unfinished.untilChanged(wholeCatalog),
       remote: (datacenter) =>
         datacenter === current.config.datacenter
           ? migration.catalogElsewhere(datacenter)

@@ -21,6 +21,7 @@ export interface DnsParts {
   readonly view: ReadView;
   readonly loop: DriveLoop;
   readonly freshness: (scope: ReadScope) => Freshness;
+  readonly untilWhole: NonNullable<DnsServerOptions['untilWhole']>;
   /** Who holds a datacenter's catalog, where it is not this gateway. */
   readonly remote: (datacenter: string) => AskRemote | undefined;
   readonly isListed: NonNullable<DnsServerOptions['isListed']>;
@@ -48,6 +49,7 @@ export async function openDns(parts: DnsParts): Promise<DnsServer | undefined> {
     scheduler,
     onCommit: (listener) => loop.onCommit(listener),
     freshness: () => freshness({ kind: 'catalog' }),
+    untilWhole: parts.untilWhole,
     distanceOf: parts.distanceOf,
     caller: () => {
       const resolution = access.resolve(config.acl.dnsToken);

@@ -33,18 +33,21 @@ afterEach(() => world.close());
 const countOf = (text: string): number => (text === '' ? 0 : (JSON.parse(text) as unknown[]).length);
 const left = ({ store }: SimGateway): number => [...store.live(Kind.kv)].length;
 
-/** Collects the numbers of keys that a watcher and a polling reader get at a gateway, until `isOver`. */
-function observe(gateway: SimGateway, mode: string, isOver: () => boolean): Set<number> {
+/** Collects the lengths of a list that a watcher and a polling reader get at a gateway, until `isOver`. */
+function observe(
+  gateway: SimGateway,
+  mode: string,
+  isOver: () => boolean,
+  list = 'kv/routes/?keys',
+): Set<number> {
   const http = world.httpAt(gateway);
   const seen = new Set<number>();
   const read = (index: string, isWatch: boolean): void =>
-    void http('GET', `/v1/kv/routes/?keys&${mode}&wait=1s&index=${index}`).then(
-      ({ status, text, headers }) => {
-        if (status !== 500) seen.add(countOf(text));
-        const shown = isWatch ? (headers['x-consul-index'] ?? '0') : '0';
-        if (!isOver()) world.quiet.fleet.queue.after(2, () => read(shown, isWatch));
-      },
-    );
+    void http('GET', `/v1/${list}&${mode}&wait=1s&index=${index}`).then(({ status, text, headers }) => {
+      if (status !== 500) seen.add(countOf(text));
+      const shown = isWatch ? (headers['x-consul-index'] ?? '0') : '0';
+      if (!isOver()) world.quiet.fleet.queue.after(2, () => read(shown, isWatch));
+    });
   read('0', true);
   read('0', false);
   return seen;
@@ -186,6 +189,63 @@ describe.each([
     await quiet.until(() => seen.every((each) => each.has(count)));
     isOver = true;
     expect(seen).toEqual(seen.map(() => new Set([1, count])));
+  });
+
+  const lostNodes = 700;
+  const nodesOfRestore = 'catalog/nodes?node-meta=of:restore';
+
+  /** Returns the command that brings deregistered nodes back. */
+  async function loseNodes(): Promise<Command> {
+    const { quiet } = world;
+    const owner = world.actor(eu);
+    const names = Array.from({ length: lostNodes }, (_, n) => `lost${n}`);
+    const send = (command: (name: string) => Command): Promise<unknown> =>
+      quiet.result(Promise.all(names.map((name) => quiet.send(owner, command(name)))));
+    await send((name) => ({ ...register(name), node: { ...register(name).node, meta: { of: 'restore' } } }));
+    await quiet.pass(2000);
+    const archive = owner.store.restoredTo(owner.store.mark);
+    await send((node) => ({ kind: 'catalog-deregister', node, serviceId: '', checkId: '' }));
+    await quiet.pass(2000);
+    const part = {
+      stage: 'catalog',
+      ownerId: must(world.owners[eu]),
+      zones: [''],
+      owners: world.owners,
+    } as const;
+    return { kind: 'restore', archive, ownNode: owner.name, archiveNode: owner.name, part };
+  }
+
+  test('readers see the catalog from before or after a restore, and none between', async () => {
+    const restore = await loseNodes();
+    const owner = world.actor(eu);
+    let isOver = false;
+    const seen = world
+      .of(eu)
+      .map((gateway, at) => observe(gateway, at === 1 ? 'stale' : '', () => isOver, nodesOfRestore));
+    for (const gateway of world.of(eu)) if (gateway !== owner) delayEntry(gateway, 'lost300', 200);
+    await world.quiet.pass(20);
+    await world.quiet.do(owner, restore);
+    await world.quiet.until(() => seen.every((each) => each.has(lostNodes)));
+    isOver = true;
+    expect(seen).toEqual(seen.map(() => new Set([0, lostNodes])));
+  });
+
+  test('stale reads of the catalog go on if the owner fails in the middle of a restore', async () => {
+    const restore = await loseNodes();
+    const owner = world.actor(eu);
+    const survivor = must(world.of(eu).find((each) => each !== owner));
+    withhold([survivor], 'lost99');
+    void world.quiet.send(owner, restore);
+    const restored = (): number =>
+      [...survivor.store.live(Kind.node)].filter(({ key }) => key.startsWith('lost')).length;
+    while (restored() === 0) await world.quiet.pass(1);
+    for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
+    const statuses: number[] = [];
+    void world
+      .httpAt(survivor)('GET', `/v1/${nodesOfRestore}&stale`)
+      .then(({ status }) => statuses.push(status));
+    await world.quiet.pass(4500);
+    expect([restored() < lostNodes, statuses]).toEqual([true, [200]]);
   });
 });
 

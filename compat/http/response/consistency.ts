@@ -1,16 +1,11 @@
 import { freshnessHeaders, type Fresh } from '../../wire/freshness.ts';
 import type { Read } from '../../wire/http.ts';
 import { backendHeader, unansweredHeaders } from '../../wire/query-meta.ts';
-import { wholeCatalog, type ReadScope } from '../../wire/read-scope.ts';
+import type { ReadScope } from '../../wire/read-scope.ts';
 import { pushHeaders, type FlatHeaders } from './reply-writer.ts';
 
 /** Headers that Consul sends with the error of a failed read, except for reads of keys. */
 export const unansweredRead: FlatHeaders = Object.entries(unansweredHeaders).flat();
-
-export function readScopes(read: Read): readonly ReadScope[] {
-  if (read.agentLocal === true || read.copy) return [];
-  return read.scope === undefined ? wholeCatalog : [read.scope];
-}
 
 /** Headers for the 500 of a read that could not be confirmed. */
 export function failedHeaders([scope]: readonly ReadScope[]): FlatHeaders {

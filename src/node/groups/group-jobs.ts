@@ -24,7 +24,7 @@ export interface Job {
   /** Whether it may change keys that begin with this prefix. */
   changes(prefix: string): boolean;
   /** The keys that readers must not see before its end. */
-  readonly hidden: Partial<UnfinishedKeys> | undefined;
+  readonly hidden: Partial<UnfinishedKeys>;
   /** The outcome of the command. It is final after the first part, except for a restore. */
   readonly outcome: CommandOutcome;
   /** What a later leader needs to resume the job after the latest part (`resumeJob`). Null if no other server can resume it. */
@@ -184,7 +184,7 @@ function restoreJob(command: Restore, ballot: number): Job {
       return outcome;
     },
     memo: null,
-    hidden: keysOfRestore(command),
+    hidden: keysOfRestore,
     changes: () => true,
     finishLocally: (scope) => outcome.kind === 'restored' && restoreLocal(scope, command),
     next: (scope) => {

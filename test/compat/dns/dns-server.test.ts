@@ -34,6 +34,23 @@ afterEach(async () => {
 
 const portOf = (server: DnsServer): number => server.ports[0] as number;
 
+test('a question that arrives in the middle of a restore is answered from the whole catalog', async () => {
+  const restored = new CatalogFixture();
+  const instance = { Node: 'db-1', Address: '10.0.0.9', Service: { Service: 'db' } };
+  restored.register(instance);
+  let isWhole = false;
+  const finish = (): void => {
+    restored.register({ ...instance, Checks: [{ CheckID: 'up', Status: 'critical' }] });
+    isWhole = true;
+  };
+  const untilWhole = (): Promise<void> | undefined => (isWhole ? undefined : Promise.resolve().then(finish));
+  const server = opened(await serve(restored, {}, { untilWhole }));
+  const { answers } = decode(
+    await exchange(portOf(server), questionPacket({ name: 'db.service.consul', type: 'A' }, 1), false),
+  );
+  expect(answers).toEqual([]);
+});
+
 describe('arbitrary packets', () => {
   const anyBytes = fc.uint8Array({ maxLength: 600 });
   /** A valid question with some bytes changed, cut off or added. */
