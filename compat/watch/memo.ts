@@ -49,7 +49,7 @@ interface Evaluation {
   /** The number of commits that its value shows. */
   readonly commits: number;
   /** What later commits have touched, but for keys: it may find a topic only afterwards. */
-  touched: Set<string> | undefined;
+  readonly touched: ReadonlySet<string>[];
   isOutdated: boolean;
 }
 
@@ -137,8 +137,9 @@ export class Memo<T> {
   /** Call it after each commit, before anything is read. */
   touch(topics: Iterable<string>): void {
     this.#commits += 1;
-    for (const evaluation of this.#running) {
-      for (const name of topics) if (!isAboutKeys(name)) (evaluation.touched ??= new Set()).add(name);
+    if (this.#running.size > 0) {
+      const names = new Set(Iterator.from(topics).filter((name) => !isAboutKeys(name)));
+      if (names.size > 0) for (const { touched } of this.#running) touched.push(names);
     }
     const affected = this.#byTopic.affected(topics);
     if (affected.size === 0) return;
@@ -179,7 +180,7 @@ export class Memo<T> {
   #refresh(entry: Entry<T>): void {
     if (entry.kept !== undefined || entry.evaluation !== undefined) return;
     if (areAllParked(entry.requests)) return;
-    const evaluation: Evaluation = { commits: this.#commits, touched: undefined, isOutdated: false };
+    const evaluation: Evaluation = { commits: this.#commits, touched: [], isOutdated: false };
     entry.evaluation = evaluation;
     this.#evaluations += 1;
     this.#forgetTopics(entry);
@@ -201,8 +202,10 @@ export class Memo<T> {
     entry.topics.add(name);
     this.#byTopic.add(entry, [name]);
     // Changed keys are too many to note, so any commit counts against a key that is found late.
-    const isMissed = isAboutKeys(name) ? this.#commits > evaluation.commits : evaluation.touched?.has(name);
-    if (isMissed === true) evaluation.isOutdated = true;
+    const isMissed = isAboutKeys(name)
+      ? this.#commits > evaluation.commits
+      : evaluation.touched.some((names) => names.has(name));
+    if (isMissed) evaluation.isOutdated = true;
   }
 
   #finish(entry: Entry<T>, evaluation: Evaluation, result: T | Error): void {
