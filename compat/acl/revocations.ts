@@ -97,10 +97,8 @@ export class Revocations {
       const [root, term] = [rootServers(this.#fleet), rootZone(this.#fleet)?.term];
       await Promise.all(root.filter(({ facts }) => facts.region !== self.region).map(send));
       const silent = root.filter(isSilent).map(({ facts }) => facts.id);
-      const isRootTold =
-        2 * silent.length < root.length &&
-        (await this.#isRootUnder(term)) &&
-        !silent.includes(rootLeaderId(this.#fleet) ?? '');
+      const leaderId = 2 * silent.length < root.length ? await this.#rootLeaderUnder(term) : undefined;
+      const isRootTold = leaderId !== undefined && !silent.includes(leaderId);
       // Until its reply, a gateway may have renewed the trust of one that is silent.
       await clock.sleep(Math.max(0, lastReplyMs + aclsTrustedMs - clock.monoMs()));
       if (isRootTold && !this.#isQuorum(neighbours.filter(isSilent))) return true;
@@ -108,10 +106,12 @@ export class Revocations {
     return false;
   }
 
-  /** Resolves to whether the root zone had not moved on at the time of the call. */
-  async #isRootUnder(term: number | undefined): Promise<boolean> {
+  /** Resolves to the ID of the root zone's leader, unless the zone had moved on at the time of the call. */
+  async #rootLeaderUnder(term: number | undefined): Promise<string | undefined> {
     const { kind } = await this.#fleet.confirm({ kind: 'key', key: '' });
-    return kind === 'confirmed' && rootZone(this.#fleet)?.term === term;
+    return kind === 'confirmed' && rootZone(this.#fleet)?.term === term
+      ? rootLeaderId(this.#fleet)
+      : undefined;
   }
 
   /** From now on, neighbours that ask must have these writers' logs, and that of the root zone's owner, as far as this gateway has them. */
