@@ -9,8 +9,8 @@
 // Outside the owning group, the owner may have gone on and given a lock to a successor. The holder must see that, so reads of one
 // key or of a semaphore wait only for a few seconds there.
 //
-// A restore marks all keys, and begins with the catalog and the sessions. So their readers wait for such a mark too, but only for
-// its first seconds: discovery must go on while the keys follow, and when the owner fails.
+// A restore begins with the catalog and the sessions, and its mark says so. Their readers wait only for its first
+// seconds: discovery must go on while the keys follow, and when the owner fails.
 
 import type { OriginId } from '../../src/crdt/log-entry.ts';
 import { contiguousHead, countSeqs, missingRanges, type SeqRanges } from '../../src/crdt/seq-ranges.ts';
@@ -70,7 +70,8 @@ export class UnfinishedWrites {
       if (this.#awaitedZone(origin, open, scopes) === undefined) continue;
       if (this.#change === undefined) {
         const change = (this.#change = Promise.withResolvers());
-        void change.promise.then(this.#clock.after(silentMsMax, () => this.#wake()));
+        const waitsMs = [...this.#open.values()].map((each) => this.#catalogWaitMs(each) || silentMsMax);
+        void change.promise.then(this.#clock.after(Math.min(...waitsMs), () => this.#wake()));
       }
       return this.#change.promise;
     }
@@ -114,7 +115,12 @@ export class UnfinishedWrites {
       const marked = joinMarks(keys, before?.marked);
       this.#open.set(origin, {
         ownerId: replica.originLog(origin)?.nodeId ?? '',
-        unfinished: { prefixes: [marked.prefix], keys: [], sessions: [] },
+        unfinished: joinUnfinished([
+          {
+            prefixes: marked.prefix === undefined ? [] : [marked.prefix],
+            ...(marked.catalog && { catalog: true }),
+          },
+        ]),
         marked,
         openedMs: before?.openedMs ?? this.#clock.monoMs(),
         progress: this.#progressOf(origin, marked),
@@ -184,8 +190,13 @@ export class UnfinishedWrites {
     return ['.lock', '/.lock'].some((name) => this.#view.get(Kind.kv, scope.prefix + name) !== undefined);
   }
 
-  #overlaps(scope: ReadScope, { unfinished, openedMs }: Open): boolean {
-    const { prefixes, keys, sessions } = unfinished;
+  /** How much longer readers of the catalog wait for this write. */
+  #catalogWaitMs({ unfinished, openedMs }: Open): number {
+    return unfinished.catalog ? Math.max(0, openedMs + catalogWaitMsMax - this.#clock.monoMs()) : 0;
+  }
+
+  #overlaps(scope: ReadScope, open: Open): boolean {
+    const { prefixes, keys, sessions } = open.unfinished;
     if (scope.kind === 'key') {
       const { key } = scope;
       const holder = sessions.length > 0 ? getKv(this.#view, key)?.ix : undefined;
@@ -193,8 +204,7 @@ export class UnfinishedWrites {
         prefixes.some((tree) => key.startsWith(tree)) || keys.includes(key) || sessions.includes(holder ?? '')
       );
     }
-    if (scope.kind !== 'prefix')
-      return prefixes.includes('') && this.#clock.monoMs() - openedMs < catalogWaitMsMax;
+    if (scope.kind !== 'prefix') return this.#catalogWaitMs(open) > 0;
     const isListed = (key: string): boolean => key.startsWith(scope.prefix);
     const isLocked = (id: string): boolean =>
       this.#view

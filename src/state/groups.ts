@@ -75,15 +75,27 @@ export interface Unfinished {
   readonly keys: readonly string[];
   /** Ended sessions whose locks are being released. */
   readonly sessions: readonly string[];
+  /** Set by a restore that also changes the catalog, sessions or ACLs. */
+  readonly catalog?: true;
 }
 
 export type UnfinishedKeys = Omit<Unfinished, 'ballot' | 'endSeq'>;
 
 export function joinUnfinished(marks: readonly Partial<UnfinishedKeys>[]): UnfinishedKeys {
-  const all = (field: keyof UnfinishedKeys): string[] => [
+  const all = (field: 'prefixes' | 'keys' | 'sessions'): string[] => [
     ...new Set(marks.flatMap((mark) => mark[field] ?? [])),
   ];
-  return { prefixes: all('prefixes'), keys: all('keys'), sessions: all('sessions') };
+  const catalog = marks.some((mark) => mark.catalog);
+  return {
+    prefixes: all('prefixes'),
+    keys: all('keys'),
+    sessions: all('sessions'),
+    ...(catalog && { catalog }),
+  };
+}
+
+export function isEmptyMark({ prefixes, sessions, catalog }: UnfinishedKeys): boolean {
+  return prefixes.length + sessions.length === 0 && catalog === undefined;
 }
 
 /** The origin of a group's log. It never changes, since a majority knows the log's head. */
@@ -172,8 +184,7 @@ export function applyGroupCommand(
 export function markUnfinished(scope: WriteScope, mark: UnfinishedKeys): void {
   const existing = must(scope.view.get(Kind.group, scope.groupId ?? '')?.value);
   const group = decodeValue<GroupValue>(existing);
-  const isEmpty = mark.prefixes.length + mark.sessions.length === 0;
-  const unfinished = isEmpty
+  const unfinished = isEmptyMark(mark)
     ? group.unfinished && { endSeq: scope.nextSeq, ...group.unfinished }
     : { ...mark, ballot: group.ballot };
   if (unfinished !== undefined && !bytesEqual(existing, encodeValue({ ...group, unfinished })))

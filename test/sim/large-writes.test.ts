@@ -230,7 +230,7 @@ describe.each([
     expect(seen).toEqual(seen.map(() => new Set([0, lostNodes])));
   });
 
-  test('stale reads of the catalog go on if the owner fails in the middle of a restore', async () => {
+  test('stale reads of the catalog and of keys go on if the owner fails while it restores the catalog', async () => {
     const restore = await loseNodes();
     const owner = world.actor(eu);
     const survivor = must(world.of(eu).find((each) => each !== owner));
@@ -240,12 +240,31 @@ describe.each([
       [...survivor.store.live(Kind.node)].filter(({ key }) => key.startsWith('lost')).length;
     while (restored() === 0) await world.quiet.pass(1);
     for (const each of world.of(eu)) if (each !== survivor) each.crash('killed');
+    const http = world.httpAt(survivor);
+    const statuses: number[] = [];
+    void http('GET', `/v1/${nodesOfRestore}&stale`).then(({ status }) => statuses.push(status));
+    await world.quiet.pass(2100);
+    expect([restored() < lostNodes, statuses]).toEqual([true, [200]]);
+    await world.quiet.pass(10_000);
+    expect((await world.quiet.result(http('GET', '/v1/kv/routes/?keys&stale'))).status).toBe(200);
+  });
+
+  test('the catalog does not wait for a large deletion of keys that have no common prefix', async () => {
+    const owner = world.actor(eu);
+    const neighbour = must(world.of(eu).find((each) => each !== owner));
+    await world.quiet.do(owner, { kind: 'txn', ops: [kvOp('set', 'other')] });
+    withhold([neighbour], 'routes/old999');
+    void world.quiet.send(owner, {
+      kind: 'txn',
+      ops: [kvOp('delete', 'other'), kvOp('delete-tree', 'routes/')],
+    });
+    await world.quiet.until(() => left(neighbour) < count);
     const statuses: number[] = [];
     void world
-      .httpAt(survivor)('GET', `/v1/${nodesOfRestore}&stale`)
+      .httpAt(neighbour)('GET', '/v1/catalog/nodes?stale')
       .then(({ status }) => statuses.push(status));
-    await world.quiet.pass(4500);
-    expect([restored() < lostNodes, statuses]).toEqual([true, [200]]);
+    await world.quiet.pass(1);
+    expect([left(neighbour) > 0, statuses]).toEqual([true, [200]]);
   });
 });
 

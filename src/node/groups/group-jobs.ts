@@ -184,7 +184,7 @@ function restoreJob(command: Restore, ballot: number): Job {
       return outcome;
     },
     memo: null,
-    hidden: keysOfRestore,
+    hidden: keysOfRestore(command),
     changes: () => true,
     finishLocally: (scope) => outcome.kind === 'restored' && restoreLocal(scope, command),
     next: (scope) => {

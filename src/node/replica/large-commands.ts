@@ -7,6 +7,7 @@ import type { UnfinishedKeys } from '../../state/groups.ts';
 import { Kind } from '../../state/kinds.ts';
 import type { ManyKeys } from '../../state/kv/many-keys.ts';
 import type { Txn } from '../../state/kv/txn.ts';
+import type { Restore } from '../../state/restore/restore.ts';
 import { keysBelow, scanKeys } from '../../state/scan-rows.ts';
 import type { ReadView } from '../../state/store.ts';
 import type { Effect, Input, Pool } from '../machine-port.ts';
@@ -113,7 +114,7 @@ export function haveManyKeys(view: ReadView, prefixes: readonly string[], many =
 
 /** The keys of a command that may fill several log entries, which other gateways merge one by one. Undefined if it fits into one. */
 export function keysOfSeveralEntries(view: ReadView, command: Command): UnfinishedKeys | undefined {
-  if (command.kind === 'restore') return keysOfRestore;
+  if (command.kind === 'restore') return keysOfRestore(command);
   if (command.kind === 'session-destroy') {
     const isMany = view.keysByIndex(Kind.kv, command.id).length >= registersPerEntryMax;
     return isMany ? { prefixes: [], keys: [], sessions: [command.id] } : undefined;
@@ -127,8 +128,11 @@ export function keysOfSeveralEntries(view: ReadView, command: Command): Unfinish
     : undefined;
 }
 
-/** Every part of a restore marks all keys of its owner, because readers of the catalog wait for that mark too. */
-export const keysOfRestore: UnfinishedKeys = { prefixes: [''], keys: [], sessions: [] };
+/** A restore without parts changes all keys of its owner and the catalog. A part changes one of the two. */
+export function keysOfRestore({ part }: Restore): UnfinishedKeys {
+  const prefixes = part === undefined || part.stage === 'keys' ? [''] : [];
+  return { prefixes, keys: [], sessions: [], ...(part?.stage !== 'keys' && { catalog: true }) };
+}
 
 export function namedKeys({ ops }: Txn): readonly string[] {
   return [...new Set(ops.flatMap((op) => (op.kind === 'kv' && !op.verb.endsWith('-tree') ? [op.key] : [])))];

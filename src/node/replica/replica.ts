@@ -174,8 +174,9 @@ export class Replica implements ReplicatedLog {
 
   #scopeOf(command: Command, now: Instant): WriteScope {
     const scope = this.#core.scope(now, highestOfKeys(this.#store, command) + versionSpacing - 1);
-    scope.marksEntries = keysOfSeveralEntries(this.#store, command) !== undefined;
-    if (command.kind === 'restore') scope.markedPrefix = '';
+    const unfinished = keysOfSeveralEntries(this.#store, command);
+    scope.marksEntries = unfinished !== undefined;
+    scope.marksCatalog = unfinished?.catalog === true;
     return scope;
   }
 

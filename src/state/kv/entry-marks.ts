@@ -14,27 +14,39 @@ import type { Row } from '../store.ts';
 
 /** The keys that a gateway may have only in part. */
 export interface MarkedKeys {
-  readonly prefix: string;
+  /** Undefined: a restore has written no key so far. */
+  readonly prefix: string | undefined;
+  /** See `Unfinished.catalog`. */
+  readonly catalog: boolean;
   /** When these entries are here, the write is whole, or another mark is here. */
   readonly seqs: SeqRange;
 }
 
 const prefixLengthMax = 256;
+const catalogSuffix = '/catalog';
 
 /** `seq`: of the mark's own entry. The prefix is the mark's secondary key. */
-export function markKey(writerId: string, stamp: number, seq: number, { from, to }: SeqRange): string {
-  return `${from}/${to}/${seq}/${writerId}/${stamp}`;
+export function markKey(
+  writerId: string,
+  stamp: number,
+  seq: number,
+  { from, to }: SeqRange,
+  catalog: boolean,
+): string {
+  return `${from}/${to}/${seq}/${writerId}/${stamp}${catalog ? catalogSuffix : ''}`;
 }
 
 export function markedKeys({ key, ix, seq }: Row): MarkedKeys {
   const [from = 0, to = 0] = key.split('/', 2).map(Number);
   // A mark needs its own entry, and at most the next one.
-  return { prefix: ix ?? '', seqs: { from: Math.min(from || seq, seq), to: to > seq ? seq + 1 : seq } };
+  const seqs = { from: Math.min(from || seq, seq), to: to > seq ? seq + 1 : seq };
+  return { prefix: ix ?? undefined, catalog: key.endsWith(catalogSuffix), seqs };
 }
 
 export function joinMarks(mark: MarkedKeys, other: MarkedKeys = mark): MarkedKeys {
   const seqs = { from: Math.min(mark.seqs.from, other.seqs.from), to: Math.max(mark.seqs.to, other.seqs.to) };
-  return { prefix: sharedPrefix(mark.prefix, other.prefix), seqs };
+  const prefix = mark.prefix === undefined ? other.prefix : sharedPrefix(mark.prefix, other.prefix);
+  return { prefix, catalog: mark.catalog || other.catalog, seqs };
 }
 
 /** A short text with which both keys begin. */
