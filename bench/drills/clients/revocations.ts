@@ -49,7 +49,7 @@ export class Revocations {
         undefined,
         [403],
       );
-      if (response !== undefined && response.status !== status) this.#seen.missed(place, change);
+      if (response !== undefined && response.status !== status) this.#seen.missed(place, change, response);
       return response !== undefined;
     };
     return (await Promise.all(this.#places().map(read))).every(Boolean);
