@@ -11,7 +11,8 @@
 // A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
 // The owner of the root zone is told and asked in any region, because its own log lacks logouts. Of a group, a majority must reply,
-// and the leader must be told. A later owner begins with all logs that this leader had. Other gateways of other regions get the change with the log.
+// and the leader must be told. A later owner begins with all logs that the granting leader had. A leader that was elected
+// meanwhile gets the logout with the log, or by rule 2. Other gateways of other regions get the change with the log.
 
 import * as z from 'zod/mini';
 import { inTime } from '../../src/kernel/clock.ts';

@@ -232,12 +232,12 @@ export class QueryHandler {
   }
 
   #answerFor(question: Omit<Asked, 'reading'>): Buffer | Promise<Buffer> {
-    const unfinished = this.#options.untilWhole?.();
-    if (unfinished !== undefined) return unfinished.then(() => this.#answerFor(question));
     const { query, transport } = question;
     const reading = new QuestionReads(this.#remote);
     const asked = { ...question, reading };
     const resolution = this.#resolve(asked, undefined);
+    const unfinished = resolution.kind === 'recurse' ? undefined : this.#options.untilWhole?.();
+    if (unfinished !== undefined) return unfinished.then(() => this.#answerFor(question));
     if (resolution.kind !== 'names-wanted' && !reading.wants) {
       return this.#render(query, resolution, transport);
     }

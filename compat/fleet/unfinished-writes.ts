@@ -40,6 +40,8 @@ interface Open {
   /** Set for a single gateway's write. */
   readonly marked?: MarkedKeys;
   readonly openedMs: number;
+  /** Until when readers of the catalog wait. Undefined: the write is no restore of the catalog. */
+  readonly catalogDueMs: number | undefined;
   /** A number that grows with each entry of the write that arrives, and when it last grew or a mark came. */
   progress: { readonly count: number; readonly sinceMs: number };
 }
@@ -115,14 +117,9 @@ export class UnfinishedWrites {
       const marked = joinMarks(keys, before?.marked);
       this.#open.set(origin, {
         ownerId: replica.originLog(origin)?.nodeId ?? '',
-        unfinished: joinUnfinished([
-          {
-            prefixes: marked.prefix === undefined ? [] : [marked.prefix],
-            ...(marked.catalog && { catalog: true }),
-          },
-        ]),
+        unfinished: { prefixes: marked.prefix === undefined ? [] : [marked.prefix], keys: [], sessions: [] },
         marked,
-        openedMs: before?.openedMs ?? this.#clock.monoMs(),
+        ...this.#timesOf(before, marked.catalog),
         progress: this.#progressOf(origin, marked),
       });
     }
@@ -146,10 +143,19 @@ export class UnfinishedWrites {
       this.#open.set(origin, {
         ownerId: id,
         unfinished: { ...unfinished, ...keys },
-        openedMs: before?.openedMs ?? this.#clock.monoMs(),
+        ...this.#timesOf(before, keys.catalog === true),
         progress: this.#progressOf(origin),
       });
     }
+  }
+
+  /** A later mark of the same write does not extend the waits. */
+  #timesOf(before: Open | undefined, hasCatalog: boolean): Pick<Open, 'openedMs' | 'catalogDueMs'> {
+    const nowMs = this.#clock.monoMs();
+    return {
+      openedMs: before?.openedMs ?? nowMs,
+      catalogDueMs: hasCatalog ? (before?.catalogDueMs ?? nowMs + catalogWaitMsMax) : undefined,
+    };
   }
 
   #seenOf(origin: OriginId): SeqRanges {
@@ -166,6 +172,8 @@ export class UnfinishedWrites {
   /** The zone in which a read waits for this write. An owner cannot finish a write in a zone that was taken over. */
   #awaitedZone(origin: OriginId, open: Open, scopes: readonly ReadScope[]): string | undefined {
     if (!this.#isAwaited(origin, open)) return undefined;
+    // Every owner restores its own sessions.
+    if (scopes.some(({ kind }) => kind === 'sessions') && this.#catalogWaitMs(open) > 0) return '';
     const servesLocks =
       scopes.length === 1 &&
       this.#clock.monoMs() - open.openedMs >= lockWaitMsMax &&
@@ -191,8 +199,8 @@ export class UnfinishedWrites {
   }
 
   /** How much longer readers of the catalog wait for this write. */
-  #catalogWaitMs({ unfinished, openedMs }: Open): number {
-    return unfinished.catalog ? Math.max(0, openedMs + catalogWaitMsMax - this.#clock.monoMs()) : 0;
+  #catalogWaitMs({ catalogDueMs = -Infinity }: Open): number {
+    return Math.max(0, catalogDueMs - this.#clock.monoMs());
   }
 
   #overlaps(scope: ReadScope, open: Open): boolean {

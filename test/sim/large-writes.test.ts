@@ -230,6 +230,32 @@ describe.each([
     expect(seen).toEqual(seen.map(() => new Set([0, lostNodes])));
   });
 
+  test('readers see the sessions of another owner from before or after a restore, and none between', async () => {
+    const { quiet } = world;
+    const owner = world.actor(us);
+    await quiet.do(world.actor(eu), register('n2'));
+    await quiet.pass(2000);
+    const archive = owner.store.restoredTo(owner.store.mark);
+    const ids = Array.from({ length: 300 }, (_, n) => `00000000-0000-4000-8000-000000001${100 + n}`);
+    await quiet.result(Promise.all(ids.map((id) => quiet.send(owner, creating(id, 'n2', { ttl: '' })))));
+    await quiet.pass(2000);
+    let isOver = false;
+    const reader = must(world.of(us).find((each) => each !== owner));
+    const seen = observe(reader, 'stale', () => isOver, 'session/node/n2?pretty');
+    delayEntry(reader, must(ids[200]), 200);
+    await quiet.pass(20);
+    const part = {
+      stage: 'sessions',
+      ownerId: must(world.owners[us]),
+      zones: ['us/'],
+      owners: world.owners,
+    } as const;
+    await quiet.do(owner, { kind: 'restore', archive, ownNode: owner.name, archiveNode: owner.name, part });
+    await quiet.until(() => seen.has(0), 5000);
+    isOver = true;
+    expect(seen).toEqual(new Set([ids.length, 0]));
+  });
+
   test('stale reads of the catalog and of keys go on if the owner fails while it restores the catalog', async () => {
     const restore = await loseNodes();
     const owner = world.actor(eu);

@@ -51,6 +51,18 @@ test('a question that arrives in the middle of a restore is answered from the wh
   expect(answers).toEqual([]);
 });
 
+test('a question for the recursor does not wait for a restore', async () => {
+  const recursor = opened(await startFakeRecursor());
+  const never = (): Promise<void> => new Promise(() => undefined);
+  const server = opened(
+    await serve(catalog, { recursors: [`127.0.0.1:${recursor.port}`] }, { untilWhole: never }),
+  );
+  const { answers } = decode(
+    await exchange(portOf(server), questionPacket({ name: 'foo.example.com', type: 'A' }, 1), false),
+  );
+  expect(answers).toHaveLength(1);
+});
+
 describe('arbitrary packets', () => {
   const anyBytes = fc.uint8Array({ maxLength: 600 });
   /** A valid question with some bytes changed, cut off or added. */
