@@ -64,6 +64,8 @@ export class Revocations {
   /** When the latest question began that had enough replies. */
   #checkedMs = -Infinity;
   #asking: Promise<void> | undefined;
+  /** Until when a gateway may trust a reply that it got before this one knew of its join. */
+  #newcomerTrustMs = -Infinity;
   #isSilent = false;
   #isComplete = false;
 
@@ -80,6 +82,8 @@ export class Revocations {
     const { clock, ownerWaitMs } = this.#fleet;
     const dueMs = clock.monoMs() + ownerWaitMs;
     this.#note(writerIds);
+    // Nobody can tell that gateway. Its later questions get the change.
+    if (this.#newcomerTrustMs > clock.monoMs()) await clock.sleep(this.#newcomerTrustMs - clock.monoMs());
     const told = this.#packed();
     const self = this.#fleet.self('lan').facts;
     const toldIds = new Set([self.id]);
@@ -137,6 +141,8 @@ export class Revocations {
   async serve(body: Uint8Array, from: string): Promise<Uint8Array> {
     if (!(await this.#fetch(body, from))) throw new Error('it has not received the change of the ACLs');
     if (!this.#isComplete) this.#noteAll();
+    if (!this.#fleet.members('lan').some(({ facts }) => facts.id === from))
+      this.#newcomerTrustMs = this.#fleet.clock.monoMs() + aclsTrustedMs;
     return this.#packed();
   }
 
