@@ -75,11 +75,10 @@ export class History {
     // These reads would show a lost write.
     for (const key of new Set(this.#recorder.operations().map((operation) => operation.key)))
       await Promise.all(this.#places().map((place) => this.#read(place, key, true)));
-    const wallMsOf = (us: number): number => performance.timeOrigin + us / 1000;
-    const mayBeStale = ({ call, invokedAt, completedAt }: Operation<Call, Result>): boolean =>
+    const mayBeStale = ({ call, completedAt }: Operation<Call, Result>): boolean =>
       call.kind === 'read' &&
       !call.isConsistent &&
-      this.#seen.meetsElection(wallMsOf(invokedAt), wallMsOf(completedAt));
+      this.#seen.isInElection(performance.timeOrigin + completedAt / 1000);
     const stdin = JSON.stringify(this.#recorder.operations().filter((each) => !mayBeStale(each)));
     const { code, stdout, stderr } = await runCommand(checker, [], { stdin });
     if (code !== 0) {

@@ -57,11 +57,6 @@ export function electionsOfConsul(logs: string): readonly number[] {
   return [...lines].map(([, time = '']) => Date.parse(time));
 }
 
-interface Timed {
-  /** When the request was sent, by the wall clock. */
-  readonly beganMs: number;
-}
-
 const timeoutMs = 10_000;
 
 /** What all clients of one drill share: the time that they run, and what they noticed. */
@@ -103,7 +98,7 @@ export class Observations {
     path: string,
     body?: string,
     expected: readonly number[] = [],
-  ): Promise<(FleetAnswer & Timed) | undefined> {
+  ): Promise<FleetAnswer | undefined> {
     const beganMs = Date.now();
     this.sent.requests += 1;
     this.sent.writes += Number(method !== 'GET');
@@ -111,7 +106,7 @@ export class Observations {
     const waitMs = 1000 * Number(/[?&]wait=(\d+)s/.exec(path)?.[1] ?? 0);
     try {
       const signal = AbortSignal.timeout(waitMs + timeoutMs);
-      const response = { ...(await place.client.ask(method, `/v1/${path}`, body, signal)), beganMs };
+      const response = await place.client.ask(method, `/v1/${path}`, body, signal);
       if ([200, 404, ...expected].includes(response.status)) return response;
       if (response.status === 409 && response.text.includes('index is stale')) return response;
       this.failed(place, `${response.status} ${response.text.slice(0, 120)}`, beganMs);
@@ -134,26 +129,23 @@ export class Observations {
   }
 
   /** Notes a default read that lacked something which an earlier response had shown or acknowledged. */
-  missed(place: AnyPlace, what: string, { beganMs }: Timed): void {
-    const [from, to] = [beganMs, Date.now()].map((ms) => new Date(ms).toISOString());
-    this.wrong.push(`${place.name} missed ${what}, from ${from} to ${to}`);
+  missed(place: AnyPlace, what: string): void {
+    this.wrong.push(`${place.name} missed ${what} at ${new Date().toISOString()}`);
   }
 
   /**
-   * Allows default reads to be stale that were under way within a second of these moments, in which Consul changed its leader. Its
-   * old leader serves them until it notices, and its new one before it has applied the last writes.
+   * Allows default reads to be stale within a second of these moments, in which Consul changed its leader. Its old leader serves
+   * them until it notices, and its new one before it has applied the last writes.
    */
   allowElections(moments: readonly number[]): void {
     this.#elections.push(...moments);
-    const isAllowed = (text: string): boolean => {
-      const [, from = '', to = ''] = / missed .* from (\S+) to (\S+)$/.exec(text) ?? [];
-      return this.meetsElection(Date.parse(from), Date.parse(to));
-    };
+    const isAllowed = (text: string): boolean =>
+      this.isInElection(Date.parse(/ missed .* at (\S+)$/.exec(text)?.[1] ?? ''));
     this.wrong.push(...this.wrong.splice(0).filter((text) => !isAllowed(text)));
   }
 
-  meetsElection(beganMs: number, endedMs: number): boolean {
-    return this.#elections.some((moment) => beganMs < moment + 1000 && endedMs > moment - 1000);
+  isInElection(ms: number): boolean {
+    return this.#elections.some((moment) => Math.abs(ms - moment) < 1000);
   }
 
   failed(place: AnyPlace, why: string, beganMs = Date.now()): void {

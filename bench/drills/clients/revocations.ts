@@ -49,7 +49,7 @@ export class Revocations {
         undefined,
         [403],
       );
-      if (response !== undefined && response.status !== status) this.#seen.missed(place, change, response);
+      if (response !== undefined && response.status !== status) this.#seen.missed(place, change);
       return response !== undefined;
     };
     return (await Promise.all(this.#places().map(read))).every(Boolean);

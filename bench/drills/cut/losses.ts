@@ -46,21 +46,11 @@ export const inRestartsOfConsul: Losses = {
     const others = (await outsideRestarts(failures, site)).filter(
       (failure) =>
         !(text.test(failure.why) && meets(failure, restarts)) &&
-        !failure.why.endsWith('leadership transfer in progress') &&
-        !isInLegacyMode(failure, restarts),
+        !failure.why.endsWith('leadership transfer in progress'),
     );
     return others.filter((failure) => !isFirstOnDeadConnection(failure, others, restarts));
   },
 };
-
-/**
- * A server of Consul before 1.11 starts in its legacy mode of ACLs, and checks at doubling intervals whether it may leave it. So
- * without any gateway it refuses writes of tokens for up to twice the time from its start to the election.
- */
-function isInLegacyMode(failure: Failure, restarts: readonly Span[]): boolean {
-  const doubled = restarts.map(({ fromMs, toMs }) => ({ fromMs, toMs: 2 * toMs - fromMs }));
-  return failure.why.endsWith('The ACL system is currently in legacy mode.') && meets(failure, doubled);
-}
 
 /** The clients of a host write several times a second. */
 const firstUseMsMax = 5000;

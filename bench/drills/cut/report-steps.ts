@@ -6,12 +6,6 @@ import { eventually } from '../../../test/support/reference/fleet.ts';
 import type { Step } from './day.ts';
 import { gatewayFlags } from './migration-steps.ts';
 
-/**
- * The runbook's "some minutes later". A diff needs 1,000 requests, and the operator's commands delay the servers for about a second,
- * since they share the cores.
- */
-const windowMs = 20_000;
-
 /** The runbook's second comparison: the line that saves a report, and the diff. */
 function comparison(): readonly [string, string] {
   const [, save = '', diff = ''] = commandsOf('runbook', 'after-cutover.json').split('\n');
@@ -23,7 +17,8 @@ export const compare: Step = {
   claim: 'The comparison after the cutover finds nothing worse',
   isFor: ({ isSmall }) => !isSmall,
   async run(day) {
-    await delay(windowMs);
+    // A diff needs 1,000 requests.
+    await delay(20_000);
     const [save, diff] = comparison();
     await day.operator.typeAsIs(save);
     day.operator.report(await day.operator.typeAsIs(diff));
@@ -52,7 +47,6 @@ export const killHost: Step = {
     await eventually(async () =>
       (await hosts.inEu.api.get(`/v1/health/node/${name}`)).text.includes('critical'),
     );
-    await delay(windowMs);
     await operator.typeAsIs(save);
     const { code, stdout } = await operator.terminal.type(diff.replace('before-cutover', 'before-failure'));
     await system.boot();
