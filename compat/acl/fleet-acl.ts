@@ -237,7 +237,7 @@ export function openAcl(parts: AclParts): Acl {
   const run = async (): Promise<void> => {
     await untilComplete(fleet, store, ownCatchUp, untilFounded(parts), stopped.signal);
     await staleLimit?.renew();
-    revocations.becameComplete();
+    await revocations.becameComplete();
     own.becameComplete();
     complete?.();
     // As in Consul, only servers take this setting.

@@ -7,6 +7,8 @@
 //    quorum must reply, or else the owner of the root zone. It asks only while requests come.
 // 3. Without those replies it is like a server of Consul without a leader. Its copy still counts for stale reads, DNS and the
 //    endpoints of agents and operators. Default reads and writes wait, and are refused (http/request/needs-current-acls.ts).
+// 4. A gateway tells only those that it knows. So one that has just started first joins each neighbour, and then asks it. It waits
+//    a second for one that does not reply, which meanwhile hears of the join by gossip.
 //
 // A quorum is a majority of the servers of one of the region's groups, or of all its gateways if it has no group.
 //
@@ -48,6 +50,7 @@ export type RevocationsFleet = Pick<
   | 'confirm'
   | 'groups'
   | 'hasUpTo'
+  | 'join'
   | 'ownerWaitMs'
   | 'members'
   | 'origins'
@@ -64,8 +67,6 @@ export class Revocations {
   /** When the latest question began that had enough replies. */
   #checkedMs = -Infinity;
   #asking: Promise<void> | undefined;
-  /** Until when a gateway may trust a reply that it got before this one knew of its join. */
-  #newcomerTrustMs = -Infinity;
   #isSilent = false;
   #isComplete = false;
 
@@ -82,8 +83,6 @@ export class Revocations {
     const { clock, ownerWaitMs } = this.#fleet;
     const dueMs = clock.monoMs() + ownerWaitMs;
     this.#note(writerIds);
-    // Nobody can tell that gateway. Its later questions get the change.
-    if (this.#newcomerTrustMs > clock.monoMs()) await clock.sleep(this.#newcomerTrustMs - clock.monoMs());
     const told = this.#packed();
     const self = this.#fleet.self('lan').facts;
     const toldIds = new Set([self.id]);
@@ -126,10 +125,16 @@ export class Revocations {
       if (nodeId === rootId || writerIds.includes(nodeId)) this.#told.set(origin, contiguous);
   }
 
-  /** To be called once this gateway has caught up after its start, and so knows all members. */
-  becameComplete(): void {
+  /** Rule 4. To be called once this gateway has caught up after its start, and so knows all members. Resolves when it may serve. */
+  async becameComplete(): Promise<void> {
     this.#noteAll();
     this.#isComplete = true;
+    const introduce = async (member: MemberView): Promise<void> => {
+      await this.#fleet.join([member.facts.endpoint], 'lan');
+      await this.learnFrom(member);
+    };
+    const introduced = Promise.all(this.#neighbours().filter(isLive).map(introduce));
+    await inTime(this.#fleet.clock, aclsTrustedMs, introduced);
   }
 
   /** What this gateway was told before its restart is among what it has. */
@@ -141,8 +146,6 @@ export class Revocations {
   async serve(body: Uint8Array, from: string): Promise<Uint8Array> {
     if (!(await this.#fetch(body, from))) throw new Error('it has not received the change of the ACLs');
     if (!this.#isComplete) this.#noteAll();
-    if (!this.#fleet.members('lan').some(({ facts }) => facts.id === from))
-      this.#newcomerTrustMs = this.#fleet.clock.monoMs() + aclsTrustedMs;
     return this.#packed();
   }
 

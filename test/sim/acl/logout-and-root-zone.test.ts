@@ -1,13 +1,14 @@
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Revocations } from '../../../compat/acl/revocations.ts';
 import { must } from '../../../src/kernel/assert.ts';
+import type { Message } from '../../../src/node/message.ts';
 import type { AclTokenPut } from '../../../src/state/acl/commands.ts';
 import { getAcl } from '../../../src/state/acl/values.ts';
 import { samples } from '../../node/sample-commands.ts';
 import type { SimGateway } from '../lib/gateway.ts';
-import { ap, eu, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
+import { ap, eu, lose, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
 
-// A token logs out at a server in us. One gateway of us is cut off from the two others, and trusts the owner of the root zone.
+// A token logs out at a server in us.
 
 const accessorId = 'aaaaaaaa-0000-4000-8000-000000000001';
 const revocations = new Map<SimGateway, Revocations>();
@@ -18,13 +19,7 @@ let cutOff: SimGateway;
 beforeEach(async () => {
   world = await ThreeRegions.start();
   const { quiet } = world;
-  for (const gateway of quiet.fleet.up) {
-    const its = new Revocations(gateway.process.port, new AbortController().signal);
-    its.becameComplete();
-    revocations.set(gateway, its);
-    gateway.process.services.revocations = (body, from) =>
-      world.inProcess(gateway, () => its.serve(body, from));
-  }
+  for (const gateway of quiet.fleet.up) await begin(gateway);
   server = world.actor(us);
   cutOff = must(world.of(us).find((each) => each !== server));
   await quiet.do(world.actor(eu), samples['acl-auth-method-put']);
@@ -33,23 +28,42 @@ beforeEach(async () => {
   const token = { ...login.token, accessorId, authMethod: 'other', policies: [], roles: [], expiresMs: 0 };
   await quiet.do(server, { ...login, isNew: true, token });
   await quiet.pass(2000);
-  quiet.cut(cutOff, ...world.of(us));
 });
 afterEach(() => world.close());
 
-/** Logs the token out, and moves the root zone to ap. The logout reaches neither `lacking`, nor ap, nor `cutOff`. */
+function begin(gateway: SimGateway): Promise<void> {
+  const its = new Revocations(gateway.process.port, new AbortController().signal);
+  revocations.set(gateway, its);
+  gateway.process.services.revocations = (body, from) =>
+    world.inProcess(gateway, () => its.serve(body, from));
+  return world.quiet.result(world.inProcess(gateway, () => its.becameComplete()));
+}
+
+/** Resolves to whether the logout is acknowledged. */
+async function logOut(): Promise<boolean> {
+  await world.quiet.do(server, { kind: 'acl-delete', table: 'token', id: accessorId });
+  return world.quiet.result(
+    world.inProcess(server, () => must(revocations.get(server)).tell([server.nodeId])),
+  );
+}
+
+async function accepts(gateway: SimGateway): Promise<boolean> {
+  const isCurrent = world.inProcess(gateway, () => must(revocations.get(gateway)).untilCurrent());
+  return (await world.quiet.result(isCurrent)) && getAcl(gateway.store, 'token', accessorId) !== undefined;
+}
+
+/**
+ * Cuts one gateway of us off from the two others, so that it trusts the owner of the root zone. Then logs the token out, and moves
+ * that zone to ap. The logout reaches neither `lacking`, nor ap, nor `cutOff`.
+ */
 async function logOutAndMove(lacking: SimGateway): Promise<{ isAcknowledged: boolean; isAccepted: boolean }> {
   const { quiet } = world;
+  quiet.cut(cutOff, ...world.of(us));
   withhold([lacking, cutOff, ...world.of(ap)], accessorId);
-  await quiet.do(server, { kind: 'acl-delete', table: 'token', id: accessorId });
-  const told = world.inProcess(server, () => must(revocations.get(server)).tell([server.nodeId]));
-  const isAcknowledged = await quiet.result(told);
+  const isAcknowledged = await logOut();
   await quiet.do(world.actor(eu), { kind: 'zone-delegate', prefix: '', toNodeId: must(world.owners[ap]) });
   await quiet.pass(2000);
-  const isCurrent = await quiet.result(
-    world.inProcess(cutOff, () => must(revocations.get(cutOff)).untilCurrent()),
-  );
-  return { isAcknowledged, isAccepted: isCurrent && getAcl(cutOff.store, 'token', accessorId) !== undefined };
+  return { isAcknowledged, isAccepted: await accepts(cutOff) };
 }
 
 test("a logout that the root zone's leader lacks is not acknowledged, since a move of the zone would forget it", async () => {
@@ -59,4 +73,25 @@ test("a logout that the root zone's leader lacks is not acknowledged, since a mo
 test('a logout that only a standby lacks is acknowledged, and holds after a move of the root zone', async () => {
   const standby = must(world.of(eu).find((each) => each !== world.actor(eu)));
   expect(await logOutAndMove(standby)).toEqual({ isAcknowledged: true, isAccepted: false });
+});
+
+test('a logout holds at a gateway that has just joined, although gossip has not brought that join', async () => {
+  const { quiet } = world;
+  // Gateways are added to the regions in turn.
+  quiet.fleet.addGateway();
+  const joined = quiet.fleet.addGateway();
+  const isGossip = ({ family, body }: Message): boolean =>
+    family === 'swim' && ['gossip', 'ping', 'ack'].includes(body.kind);
+  lose([server], (message) => isGossip(message) && JSON.stringify(message).includes(joined.nodeId));
+  await quiet.until(() => joined.process.port.isComplete);
+  expect([joined.region, server.process.machine.swim.memberById(joined.nodeId)]).toEqual([us, undefined]);
+  expect(joined.process.machine.swim.memberById(server.nodeId)?.state).toBe('alive');
+
+  await begin(joined);
+  expect(await accepts(joined)).toBe(true);
+  withhold([joined], accessorId);
+  expect({ isAcknowledged: await logOut(), isAccepted: await accepts(joined) }).toEqual({
+    isAcknowledged: true,
+    isAccepted: false,
+  });
 });

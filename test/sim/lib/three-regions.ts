@@ -131,8 +131,16 @@ export function creating(id: string, node: string, fields: Partial<SessionValue>
 /** The gateways get no log entry that contains the text, until the returned function is called. */
 export function withhold(gateways: readonly SimGateway[], text: string): () => void {
   let isOn = true;
-  const isLost = ({ family, body }: Message): boolean =>
-    isOn && family === 'replication' && JSON.stringify(body, withoutValues).includes(text);
+  lose(
+    gateways,
+    ({ family, body }) =>
+      isOn && family === 'replication' && JSON.stringify(body, withoutValues).includes(text),
+  );
+  return () => void (isOn = false);
+}
+
+/** The gateways get none of these messages. */
+export function lose(gateways: readonly SimGateway[], isLost: (message: Message) => boolean): void {
   for (const gateway of gateways) {
     const receive = gateway.receive.bind(gateway);
     gateway.receive = (from, payload) => {
@@ -140,7 +148,6 @@ export function withhold(gateways: readonly SimGateway[], text: string): () => v
       receive(from, { ...parcel, messages: parcel.messages.filter((each) => !isLost(each)) });
     };
   }
-  return () => void (isOn = false);
 }
 
 const withoutValues = (name: string, value: unknown): unknown => (name === 'value' ? undefined : value);
