@@ -2,6 +2,7 @@ import { Readable } from 'node:stream';
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
 import type { Reply } from '../../compat/wire/http.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
+import type { Clock } from '../../src/kernel/clock.ts';
 
 export interface StepCheck {
   /** Resolves when the write pause on its keys is over; undefined: there is none. */
@@ -13,7 +14,13 @@ export interface StepCheck {
 export interface ConsistentRead extends StepCheck {
   /** This gateway's own response; undefined: Consul still owns the key, as far as this gateway knows. */
   readonly here: () => Promise<ProxiedReply> | undefined;
+  /** Makes the read at Consul once more, without waiting for a change. */
+  readonly again: () => Promise<ProxiedReply>;
+  readonly clock: Pick<Clock, 'monoMs'>;
 }
+
+/** A check takes longer while Consul changes its leader, and the first responses of a new leader can be stale. */
+export const checkMsMax = 500;
 
 /** Whether a response says something about keys. 409: an operation of a transaction failed. */
 export function showsState({ status }: { readonly status: number }): boolean {
@@ -32,13 +39,18 @@ export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Pr
 
 /**
  * Returns Consul's response to a default or consistent read only if Consul still owned the keys when it responded. After a cutover
- * it has outdated values and locks.
+ * it has outdated values and locks. A response that the check has delayed for long is replaced by a newer one, once.
  */
 export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
-  const checked = async (reply: ProxiedReply): Promise<ProxiedReply> => {
+  const checked = async (reply: ProxiedReply, isFirst = true): Promise<ProxiedReply> => {
     if (!showsState(reply)) return reply;
+    const dueMs = read.clock.monoMs() + checkMsMax;
     const refusal = await missedStepAfterPause(read);
-    const instead = read.here() ?? (refusal && ownReply(refusal));
+    const isOld = isFirst && read.clock.monoMs() > dueMs;
+    const instead =
+      read.here() ??
+      (refusal && ownReply(refusal)) ??
+      (isOld ? read.again().then((newer) => checked(newer, false)) : undefined);
     if (instead === undefined) return reply;
     passed.cancel();
     if (reply.body instanceof Readable) reply.body.destroy();

@@ -2,7 +2,6 @@ import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor
 import { decodeTxn } from '../../compat/routes/txn/decode.ts';
 import {
   failure,
-  withQuery,
   type ApiRequest,
   type DeferredReply,
   type Reply,
@@ -37,9 +36,16 @@ import {
   isConsistent,
   isStale,
   type Routed,
+  withoutWait,
 } from './routed-request.ts';
 import { relayTxn } from './catalog-relay.ts';
-import { missedStepAfterPause, showsState, whileSourceDecides, type StepCheck } from './consistent-read.ts';
+import {
+  checkMsMax,
+  missedStepAfterPause,
+  showsState,
+  whileSourceDecides,
+  type StepCheck,
+} from './consistent-read.ts';
 import { ConsulIndexes } from './consul-indexes.ts';
 import { isOfGatewayNode } from './gateway-node-requests.ts';
 import type { CopyAge } from './copy-age.ts';
@@ -129,6 +135,8 @@ export class KeyRouter {
     return whileSourceDecides(passed, {
       ...this.#stepCheck(asked, [request.rest], () => this.rulesOfRead(request)),
       here: () => (isAtGateway() ? source.answerAfterWait(asked) : undefined),
+      again: () => proxiedReplyOf(source.pass(withoutWait(asked), rules)),
+      clock: this.#context.gateway.clock,
     });
   }
 
@@ -149,11 +157,7 @@ export class KeyRouter {
     let cancel = (): void => waiting.abort();
     const reply = untilKeysChange(gateway, keys, waiting.signal).then(async () => {
       stopTimer();
-      const now = {
-        ...asked,
-        request: withQuery(await renewed(request), 'index', undefined),
-        options: { ...options, index: 0 },
-      };
+      const now = withoutWait({ ...asked, request: await renewed(request) });
       const routed = this.read(now);
       if (routed === undefined) return ownReplyOf(now, gateway);
       if (routed.kind === 'proxied') ({ cancel } = routed);
@@ -220,8 +224,9 @@ export class KeyRouter {
     if (isReadOnly(own.command)) {
       if (authority !== 'source') return authority === undefined ? mixedTxn(ops, routings) : own;
       if (this.#isReadAtGateway(asked, { rules, authority, reader })) return undefined;
-      const passed =
+      const pass = (): ProxiedRequest | Reply =>
         this.#translated(asked, own.command, (now) => source.pass(now, rules)) ?? source.pass(asked, rules);
+      const passed = pass();
       if (passed.kind !== 'proxied' || isStale(asked)) return passed;
       const routingsNow = (): readonly KeyRouting[] => ops.map((op) => this.#routingOfOp(op));
       return whileSourceDecides(passed, {
@@ -232,6 +237,8 @@ export class KeyRouter {
           if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
           return ownReplyOf(asked, this.#context.gateway);
         },
+        again: () => proxiedReplyOf(pass()),
+        clock: this.#context.gateway.clock,
       });
     }
     const changesCatalog = ops.some(({ kind }) => kind !== 'kv');
@@ -389,9 +396,15 @@ export class KeyRouter {
     return { kind: 'deferred', reply, cancel: () => gone.abort() };
   }
 
-  /** After a cutover or rollback a list is read again. Unless it is stale, it counts only if Consul still owned its part. */
-  async #checkedList(merged: MergedLists, asked: RoutedRequest, signal: AbortSignal): Promise<Reply> {
+  /** After a cutover, a rollback or a slow check a list is read again. Unless it is stale, it counts only if Consul still owned its part. */
+  async #checkedList(
+    merged: MergedLists,
+    asked: RoutedRequest,
+    signal: AbortSignal,
+    isFirst = true,
+  ): Promise<Reply> {
     const { request, context, options } = asked;
+    const { clock } = this.#context.gateway;
     const denial = refusalOf(request.caller);
     if (denial !== undefined) return denial;
     const rules = (): readonly PhaseRule[] => this.rulesOfRead(request);
@@ -405,10 +418,12 @@ export class KeyRouter {
     const end = this.#parts.underWay.begin(rules());
     const reply = await merged.list(asked, fresh, signal).finally(end);
     if (!showsState(reply)) return reply;
+    const dueMs = clock.monoMs() + checkMsMax;
     const refusal = isStale(asked)
       ? undefined
       : await missedStepAfterPause(this.#stepCheck(asked, [request.rest], rules));
-    const instead = terms() === before ? refusal : this.#checkedList(merged, asked, signal);
+    const isOld = terms() !== before || (isFirst && refusal === undefined && clock.monoMs() > dueMs);
+    const instead = isOld ? this.#checkedList(merged, asked, signal, false) : refusal;
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;
   }

@@ -80,7 +80,8 @@ function transact(consul: FakeConsul, ops: readonly TxnOp[]): FakeReply {
       if (Verb === 'delete-tree') consul.removeTree(Key);
       if (Verb === 'set' || Verb === 'cas') consul.store(Key, Buffer.from(Value, 'base64').toString());
       const entry = Verb.startsWith('delete') ? undefined : consul.entries.get(Key);
-      if (entry !== undefined) results.push({ KV: { ...shown(entry), Value: null } });
+      if (entry !== undefined)
+        results.push({ KV: { ...shown(entry), ...(Verb !== 'get' && { Value: null }) } });
     }
   });
   return json({ Results: results, Errors: null }, 0);

@@ -6,13 +6,16 @@ import { MigratingGateway } from '../migrating-gateway.ts';
 
 let source: FakeServer;
 let migrating: MigratingGateway;
+/** Time that passes while the gateway checks a response, milliseconds. */
+let passMs = 0;
 
 beforeEach(async () => {
   source = await new FakeServer().open();
   source.set('app/a', 'only there');
   source.set('_gw/term/app/', '2');
   const phases = new FakePhases(ruleOf('kv', 'app/', 'local-reads', { term: 1 }));
-  migrating = await new MigratingGateway(source.address, phases).open();
+  passMs = 0;
+  migrating = await new MigratingGateway(source.address, phases, { passMs: () => passMs }).open();
 });
 afterEach(async () => {
   await migrating.close();
@@ -48,6 +51,25 @@ test('a consistent read under the write pause of a cutover is answered by Consul
 test('a consistent read does not fail because the gateways’ token may not read the term key', async () => {
   source.bend = ({ url }) => (url.includes('_gw/') ? { status: 403, body: 'Permission denied' } : undefined);
   expect((await read()).status).toBe(200);
+});
+
+test.each([
+  ['a key', 'kv/app/a'],
+  ['a watch', 'kv/app/a?index=1'],
+  ['a list over both sides', 'kv/app/?recurse'],
+  ['a transaction', 'txn'],
+])('%s is read once more if the check of the term key was slow, as during an election', async (_, path) => {
+  migrating.phases.set(...migrating.phases.rules, ruleOf('kv', 'app/moved/', 'cutover'));
+  source.set('_gw/term/app/', '1');
+  let checks = 0;
+  source.bend = ({ url }) => {
+    if (!url.includes('_gw/term/')) return;
+    passMs += 1000;
+    source.set('app/a', `during check ${++checks}`);
+  };
+  const body = JSON.stringify([{ KV: { Verb: 'get', Key: 'app/a' } }]);
+  const { text } = await migrating.http.request(`/v1/${path}`, path === 'txn' ? { method: 'PUT', body } : {});
+  expect([checks, text]).toEqual([2, expect.stringContaining(btoa('during check 1'))]);
 });
 
 describe('a consistent transaction that only reads', () => {
