@@ -46,11 +46,23 @@ export const inRestartsOfConsul: Losses = {
     const others = (await outsideRestarts(failures, site)).filter(
       (failure) =>
         !(text.test(failure.why) && meets(failure, restarts)) &&
-        !failure.why.endsWith('leadership transfer in progress'),
+        !failure.why.endsWith('leadership transfer in progress') &&
+        !isInLegacyMode(failure, restarts),
     );
     return others.filter((failure) => !isFirstOnDeadConnection(failure, others, restarts));
   },
 };
+
+export const legacyModeText = 'The ACL system is currently in legacy mode.';
+
+/**
+ * A server of Consul before 1.11 starts in its legacy mode of ACLs, and checks at doubling intervals whether it may leave it. So it
+ * refuses writes of tokens for up to twice the time from its start to the election. consul-alone.test.ts shows that without a gateway.
+ */
+function isInLegacyMode(failure: Failure, restarts: readonly Span[]): boolean {
+  const doubled = restarts.map(({ fromMs, toMs }) => ({ fromMs, toMs: 2 * toMs - fromMs }));
+  return failure.why.endsWith(legacyModeText) && meets(failure, doubled);
+}
 
 /** The clients of a host write several times a second. */
 const firstUseMsMax = 5000;
