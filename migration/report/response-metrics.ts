@@ -33,6 +33,8 @@ interface Harm {
   readonly wasHit?: IsHit;
   /** The responses among which it is counted. If omitted: all. */
   readonly among?: IsHit;
+  /** The responses by which a single gateway is judged. If omitted: all of its own. */
+  readonly isOfGateway?: IsHit;
   readonly riseMin: number;
   /** Whether a rise counts only if the first window says what is usual. */
   readonly needsBaseline?: boolean;
@@ -104,6 +106,8 @@ const delaysOf = (unexplainedMs: (row: Responses[number]) => number): readonly H
     .map((ms): Harm => ({
       name: 'slow',
       among: ({ fromMs }) => fromMs !== null,
+      // The time at a light agent depends on its distance, and a distant one may change its gateway.
+      isOfGateway: ({ by }) => by !== 'agent',
       isHit: (row) => unexplainedMs(row) >= ms,
       wasHit: ({ fromMs }) => (fromMs ?? 0) >= ms / 2,
       riseMin: shareRiseMin,
@@ -169,7 +173,7 @@ function interruptions(a: Report, b: Report): readonly Judged[] {
 }
 
 function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
-  const { isHit, wasHit = isHit, among = () => true, riseMin } = harm;
+  const { isHit, wasHit = isHit, among = () => true, isOfGateway = () => true, riseMin } = harm;
   const rowsOf = ({ responses = [] }: Report): Responses =>
     responses.filter((row) => row.kind === kind && among(row));
   const [before, after] = [rowsOf(a), rowsOf(b)];
@@ -191,7 +195,7 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
     (isHit === isFailure && hits.some(isRefused) && !before.some(isRefused)) ||
     (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
     hasRisenAt(() => true) ||
-    valuesOf(hits, 'gateway').some((name) => hasRisenAt(({ gateway }) => gateway === name)) ||
+    valuesOf(hits, 'gateway').some((name) => hasRisenAt((row) => row.gateway === name && isOfGateway(row))) ||
     groupBy(b.gateways ?? [], ({ region }) => region).some((region) =>
       hasRisenAt(({ gateway }) => region.some(({ name }) => name === gateway)),
     );

@@ -97,6 +97,23 @@ describe('two reports compared', () => {
     );
   });
 
+  test.each([
+    ['are no worse if a distant host has changed its gateway', 'agent', 'same'],
+    ['are worse if another gateway has become slow', 'gateway', 'worse'],
+  ])('as many slow DNS answers as before %s', (_, by, verdict) => {
+    const slowAt = (of: Report, gateway: string): Report => {
+      const row = { kind: 'dns', outcome: 'ok', by, count: 100 };
+      const quick = ['gw-1', 'gw-2'].map((name) => ({ ...row, gateway: name, fromMs: 0 }));
+      return { ...of, responses: [...quick, { ...row, gateway, fromMs: 100 }] };
+    };
+    const { metrics } = compareReports(
+      slowAt(base, 'gw-1'),
+      slowAt(report({}, 'run-2'), 'gw-2'),
+      defaultThresholds,
+    );
+    expect(metrics.find(({ name }) => name === 'responses:dns:slow')?.verdict ?? 'same').toBe(verdict);
+  });
+
   test('a difference that awaits its second look turns no gate red', () => {
     const evidence = syntheticEvidence({ reads: 300 });
     const { counts } = must(evidence.parts[0]?.cells[0]);
