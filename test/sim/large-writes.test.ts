@@ -3,6 +3,7 @@ import { must } from '../../src/kernel/assert.ts';
 import type { Message } from '../../src/node/message.ts';
 import type { Command } from '../../src/state/command.ts';
 import { Kind } from '../../src/state/kinds.ts';
+import type { RestorePart } from '../../src/state/restore/parts.ts';
 import { kvOp, register } from '../node/machine.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { creating, eu, ThreeRegions, us, withhold } from './lib/three-regions.ts';
@@ -68,6 +69,14 @@ function delayEntry(gateway: SimGateway, key: string, ms: number): void {
     });
     receive(from, { ...parcel, messages });
   };
+}
+
+/** The command by which the owner of a region returns to its present state, for one stage of a restore. */
+function restoreToNow(region: number, stage: RestorePart['stage']): Command {
+  const { store, name } = world.actor(region);
+  const { owners } = world;
+  const part = { stage, ownerId: must(owners[region]), zones: [region === eu ? '' : 'us/'], owners };
+  return { kind: 'restore', archive: store.restoredTo(store.mark), ownNode: name, archiveNode: name, part };
 }
 
 const replacement: Command = {
@@ -175,7 +184,7 @@ describe.each([
   test('readers see the keys from before or after a restore, and none between', async () => {
     const { quiet } = world;
     const owner = world.actor(eu);
-    const archive = owner.store.restoredTo(owner.store.mark);
+    const restore = restoreToNow(eu, 'keys');
     await quiet.do(owner, replacement);
     await quiet.pass(2000);
     let isOver = false;
@@ -183,9 +192,7 @@ describe.each([
     const seen = readers.map((gateway, at) => observe(gateway, at === 1 ? 'stale' : '', () => isOver));
     for (const gateway of readers) if (gateway !== owner) delayEntry(gateway, 'routes/old1500', 200);
     await quiet.pass(20);
-    const ownerId = must(world.owners[eu]);
-    const part = { stage: 'keys', ownerId, zones: [''], owners: world.owners } as const;
-    await quiet.do(owner, { kind: 'restore', archive, ownNode: owner.name, archiveNode: owner.name, part });
+    await quiet.do(owner, restore);
     await quiet.until(() => seen.every((each) => each.has(count)));
     isOver = true;
     expect(seen).toEqual(seen.map(() => new Set([1, count])));
@@ -203,16 +210,10 @@ describe.each([
       quiet.result(Promise.all(names.map((name) => quiet.send(owner, command(name)))));
     await send((name) => ({ ...register(name), node: { ...register(name).node, meta: { of: 'restore' } } }));
     await quiet.pass(2000);
-    const archive = owner.store.restoredTo(owner.store.mark);
+    const restore = restoreToNow(eu, 'catalog');
     await send((node) => ({ kind: 'catalog-deregister', node, serviceId: '', checkId: '' }));
     await quiet.pass(2000);
-    const part = {
-      stage: 'catalog',
-      ownerId: must(world.owners[eu]),
-      zones: [''],
-      owners: world.owners,
-    } as const;
-    return { kind: 'restore', archive, ownNode: owner.name, archiveNode: owner.name, part };
+    return restore;
   }
 
   test('readers see the catalog from before or after a restore, and none between', async () => {
@@ -235,7 +236,7 @@ describe.each([
     const owner = world.actor(us);
     await quiet.do(world.actor(eu), register('n2'));
     await quiet.pass(2000);
-    const archive = owner.store.restoredTo(owner.store.mark);
+    const restore = restoreToNow(us, 'sessions');
     const ids = Array.from({ length: 300 }, (_, n) => `00000000-0000-4000-8000-000000001${100 + n}`);
     await quiet.result(Promise.all(ids.map((id) => quiet.send(owner, creating(id, 'n2', { ttl: '' })))));
     await quiet.pass(2000);
@@ -244,13 +245,7 @@ describe.each([
     const seen = observe(reader, 'stale', () => isOver, 'session/node/n2?pretty');
     delayEntry(reader, must(ids[200]), 200);
     await quiet.pass(20);
-    const part = {
-      stage: 'sessions',
-      ownerId: must(world.owners[us]),
-      zones: ['us/'],
-      owners: world.owners,
-    } as const;
-    await quiet.do(owner, { kind: 'restore', archive, ownNode: owner.name, archiveNode: owner.name, part });
+    await quiet.do(owner, restore);
     await quiet.until(() => seen.has(0), 5000);
     isOver = true;
     expect(seen).toEqual(new Set([ids.length, 0]));
