@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Rng } from '../../../test/sim/lib/rng.ts';
 import { projectRoot, runCommand } from '../../../test/support/agent-process.ts';
 import { type Operation, Recorder } from '../../../test/support/history/history.ts';
-import type { Observations, Place } from './observations.ts';
+import { isOfGateway, type Observations, type Place } from './observations.ts';
 
 type Call =
   | { readonly kind: 'read'; readonly isConsistent: boolean }
@@ -42,6 +42,8 @@ export class History {
   readonly #places: () => readonly Place[];
   readonly #readsByDefault: () => boolean;
   readonly #recorder = new Recorder<Call, Result>();
+  /** The ids of the default reads that Consul has served. */
+  readonly #readAtConsul = new Set<number>();
 
   constructor(seen: Observations, places: () => readonly Place[], readsByDefault: () => boolean) {
     this.#readsByDefault = readsByDefault;
@@ -75,10 +77,8 @@ export class History {
     // These reads would show a lost write.
     for (const key of new Set(this.#recorder.operations().map((operation) => operation.key)))
       await Promise.all(this.#places().map((place) => this.#read(place, key, true)));
-    const mayBeStale = ({ call, completedAt }: Operation<Call, Result>): boolean =>
-      call.kind === 'read' &&
-      !call.isConsistent &&
-      this.#seen.isInElection(performance.timeOrigin + completedAt / 1000);
+    const mayBeStale = ({ id, completedAt }: Operation<Call, Result>): boolean =>
+      this.#readAtConsul.has(id) && this.#seen.isInElection(performance.timeOrigin + completedAt / 1000);
     const stdin = JSON.stringify(this.#recorder.operations().filter((each) => !mayBeStale(each)));
     const { code, stdout, stderr } = await runCommand(checker, [], { stdin });
     if (code !== 0) {
@@ -107,6 +107,7 @@ export class History {
       Session?: string;
       ModifyIndex: number;
     }[];
+    if (!isConsistent && !isOfGateway(response)) this.#readAtConsul.add(id);
     const value = Buffer.from(entry?.Value ?? '', 'base64').toString();
     this.#recorder.complete(id, { value, session: entry?.Session ?? '' }, nowUs());
     return { value, index: entry?.ModifyIndex ?? 0 };

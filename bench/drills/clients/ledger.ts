@@ -29,7 +29,7 @@ export class Ledger {
       for (readsDue += this.#readsPerWrite; readsDue >= 1;) {
         readsDue -= 1;
         const read = await this.#seen.ask(place, 'GET', `kv/${key}?raw&${query}`);
-        if (read !== undefined && read.text !== key) this.#seen.missed(place, `its own write ${key}`);
+        if (read !== undefined && read.text !== key) this.#seen.missed(place, `its own write ${key}`, read);
       }
     };
     let count = 0;

@@ -34,7 +34,8 @@ export class LockedCounter {
       const read = await seen.ask(place, 'GET', `kv/${key}?raw`);
       if (read === undefined) return false;
       const value = Number(read.text);
-      if (value !== this.#value) seen.missed(place, `the value ${this.#value} of ${key} under its lock`);
+      if (value !== this.#value)
+        seen.missed(place, `the value ${this.#value} of ${key} under its lock`, read);
       if ((await seen.write(place, 'PUT', `kv/${key}`, String(value + 1))) !== true) return false;
       this.#value = value + 1;
       isHeld = false;

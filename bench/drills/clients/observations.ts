@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises';
+import { consulIndexMax } from '../../../migration/consul/rules/consul-index.ts';
 import type { FleetAnswer, FleetClient } from '../../../test/support/fleet-client.ts';
 import type { Region } from '../../../test/support/reference/machine.ts';
 
@@ -55,6 +56,11 @@ export function electionsOfConsul(logs: string): readonly number[] {
     /^\s*(\S+) .*agent\.server.*(?:entering leader state|cluster leadership lost)/gm,
   );
   return [...lines].map(([, time = '']) => Date.parse(time));
+}
+
+/** No election of Consul excuses such a response. */
+export function isOfGateway({ index }: FleetAnswer): boolean {
+  return index > consulIndexMax;
 }
 
 const timeoutMs = 10_000;
@@ -129,12 +135,13 @@ export class Observations {
   }
 
   /** Notes a default read that lacked something which an earlier response had shown or acknowledged. */
-  missed(place: AnyPlace, what: string): void {
-    this.wrong.push(`${place.name} missed ${what} at ${new Date().toISOString()}`);
+  missed(place: AnyPlace, what: string, response?: FleetAnswer): void {
+    const served = response !== undefined && isOfGateway(response) ? ', in a response of a gateway' : '';
+    this.wrong.push(`${place.name} missed ${what} at ${new Date().toISOString()}${served}`);
   }
 
   /**
-   * Allows default reads to be stale within a second of these moments, in which Consul changed its leader. Its old leader serves
+   * Allows Consul's default reads to be stale within a second of these moments, in which Consul changed its leader. Its old leader serves
    * them until it notices, and its new one before it has applied the last writes.
    */
   allowElections(moments: readonly number[]): void {

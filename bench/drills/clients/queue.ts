@@ -30,7 +30,7 @@ export class Queue {
     if (listed === undefined) return false;
     const entries = JSON.parse(listed.text || '[]') as { Key: string; CreateIndex: number }[];
     const indexOf = new Map(entries.map(({ Key, CreateIndex }) => [Key, CreateIndex]));
-    for (const job of jobs) if (!indexOf.has(job)) seen.missed(consumer, `the job ${job}`);
+    for (const job of jobs) if (!indexOf.has(job)) seen.missed(consumer, `the job ${job}`, listed);
     const indexes = jobs.flatMap((job) => indexOf.get(job) ?? []);
     if (indexes.some((index, at) => index <= (indexes[at - 1] ?? 0)))
       seen.wrong.push(

@@ -102,7 +102,8 @@ export class Watched {
       this.#seen.wrong.push(
         `a ${kind} at ${place.name} got a state of ${this.#name} that nobody wrote: ${state.split(',').length} keys, ${state.slice(0, 200)}`,
       );
-    else if (position < known) this.#seen.missed(place, `write ${known} of ${this.#name} in a ${kind}`);
+    else if (position < known)
+      this.#seen.missed(place, `write ${known} of ${this.#name} in a ${kind}`, response);
     this.#known = Math.max(this.#known, position);
     return { position, index: response.index };
   }
