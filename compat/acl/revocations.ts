@@ -129,12 +129,19 @@ export class Revocations {
   async becameComplete(): Promise<void> {
     this.#noteAll();
     this.#isComplete = true;
-    const introduce = async (member: MemberView): Promise<void> => {
+    await inTime(this.#fleet.clock, aclsTrustedMs, this.#joinNeighbours(new Set()));
+  }
+
+  /** A neighbour may know of another one that is starting too. */
+  async #joinNeighbours(joinedIds: Set<string>): Promise<void> {
+    const others = this.#neighbours().filter((each) => isLive(each) && !joinedIds.has(each.facts.id));
+    const joins = others.map(async (member) => {
+      joinedIds.add(member.facts.id);
       await this.#fleet.join([member.facts.endpoint], 'lan');
       await this.learnFrom(member);
-    };
-    const introduced = Promise.all(this.#neighbours().filter(isLive).map(introduce));
-    await inTime(this.#fleet.clock, aclsTrustedMs, introduced);
+      await this.#joinNeighbours(joinedIds);
+    });
+    await Promise.all(joins);
   }
 
   /** What this gateway was told before its restart is among what it has. */

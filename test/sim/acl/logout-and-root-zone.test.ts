@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Revocations } from '../../../compat/acl/revocations.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import type { Message } from '../../../src/node/message.ts';
@@ -75,17 +75,27 @@ test('a logout that only a standby lacks is acknowledged, and holds after a move
   expect(await logOutAndMove(standby)).toEqual({ isAcknowledged: true, isAccepted: false });
 });
 
-test('a logout holds at a gateway that has just joined, although gossip has not brought that join', async () => {
-  const { quiet } = world;
-  // Gateways are added to the regions in turn.
-  quiet.fleet.addGateway();
-  const joined = quiet.fleet.addGateway();
+/** Gateways are added to the regions in turn. */
+function addToUs(): SimGateway {
+  const added = world.quiet.fleet.addGateway();
+  return added.region === us ? added : addToUs();
+}
+
+function loseGossip(at: SimGateway, about: SimGateway): void {
   const isGossip = ({ family, body }: Message): boolean =>
     family === 'swim' && ['gossip', 'ping', 'ack'].includes(body.kind);
-  lose([server], (message) => isGossip(message) && JSON.stringify(message).includes(joined.nodeId));
+  lose([at], (message) => isGossip(message) && JSON.stringify(message).includes(about.nodeId));
+}
+
+const knows = (gateway: SimGateway, other: SimGateway): boolean =>
+  gateway.process.machine.swim.memberById(other.nodeId) !== undefined;
+
+test('a logout holds at a gateway that has just joined, although gossip has not brought that join', async () => {
+  const { quiet } = world;
+  const joined = addToUs();
+  loseGossip(server, joined);
   await quiet.until(() => joined.process.port.isComplete);
-  expect([joined.region, server.process.machine.swim.memberById(joined.nodeId)]).toEqual([us, undefined]);
-  expect(joined.process.machine.swim.memberById(server.nodeId)?.state).toBe('alive');
+  expect([knows(server, joined), knows(joined, server)]).toEqual([false, true]);
 
   await begin(joined);
   expect(await accepts(joined)).toBe(true);
@@ -94,4 +104,19 @@ test('a logout holds at a gateway that has just joined, although gossip has not 
     isAcknowledged: true,
     isAccepted: false,
   });
+});
+
+test('a gateway that starts also joins one of which only its neighbours know', async () => {
+  const { quiet } = world;
+  const starting = addToUs();
+  await quiet.pass(2000);
+  const other = addToUs();
+  loseGossip(starting, other);
+  await quiet.until(() => knows(server, other));
+  expect(knows(starting, other)).toBe(false);
+
+  const { port } = starting.process;
+  const join = jest.spyOn(port, 'join');
+  await begin(starting);
+  expect(join).toHaveBeenCalledWith([other.endpoint], 'lan');
 });
