@@ -3,6 +3,8 @@ import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor
 import type { Reply } from '../../compat/wire/http.ts';
 import { ownReply } from '../../compat/proxy/replies.ts';
 import type { Clock } from '../../src/kernel/clock.ts';
+import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
+import { isBlocking, isConsistent } from './routed-request.ts';
 
 export interface StepCheck {
   /** Resolves when the write pause on its keys is over; undefined: there is none. */
@@ -14,13 +16,18 @@ export interface StepCheck {
 export interface ConsistentRead extends StepCheck {
   /** This gateway's own response; undefined: Consul still owns the key, as far as this gateway knows. */
   readonly here: () => Promise<ProxiedReply> | undefined;
-  /** Makes the read at Consul once more, without waiting for a change. */
-  readonly again: () => Promise<ProxiedReply>;
+  /** Makes the read at Consul once more. Undefined: see `isRepeatable`. */
+  readonly again: (() => Promise<ProxiedReply>) | undefined;
   readonly clock: Pick<Clock, 'monoMs'>;
 }
 
 /** A check takes longer while Consul changes its leader, and the first responses of a new leader can be stale. */
 export const checkMsMax = 500;
+
+/** A new leader serves no consistent read too early, and a blocking query waits there for its index. */
+export function isRepeatable(asked: RoutedRequest): boolean {
+  return !isConsistent(asked) && !isBlocking(asked);
+}
 
 /** Whether a response says something about keys. 409: an operation of a transaction failed. */
 export function showsState({ status }: { readonly status: number }): boolean {
@@ -50,7 +57,7 @@ export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead)
     const instead =
       read.here() ??
       (refusal && ownReply(refusal)) ??
-      (isOld ? read.again().then((newer) => checked(newer, false)) : undefined);
+      (isOld ? read.again?.().then((newer) => checked(newer, false)) : undefined);
     if (instead === undefined) return reply;
     passed.cancel();
     if (reply.body instanceof Readable) reply.body.destroy();

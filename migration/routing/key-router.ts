@@ -2,6 +2,7 @@ import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor
 import { decodeTxn } from '../../compat/routes/txn/decode.ts';
 import {
   failure,
+  withQuery,
   type ApiRequest,
   type DeferredReply,
   type Reply,
@@ -36,11 +37,11 @@ import {
   isConsistent,
   isStale,
   type Routed,
-  withoutWait,
 } from './routed-request.ts';
 import { relayTxn } from './catalog-relay.ts';
 import {
   checkMsMax,
+  isRepeatable,
   missedStepAfterPause,
   showsState,
   whileSourceDecides,
@@ -135,7 +136,7 @@ export class KeyRouter {
     return whileSourceDecides(passed, {
       ...this.#stepCheck(asked, [request.rest], () => this.rulesOfRead(request)),
       here: () => (isAtGateway() ? source.answerAfterWait(asked) : undefined),
-      again: () => proxiedReplyOf(source.pass(withoutWait(asked), rules)),
+      again: isRepeatable(asked) ? () => proxiedReplyOf(source.pass(asked, rules)) : undefined,
       clock: this.#context.gateway.clock,
     });
   }
@@ -157,7 +158,11 @@ export class KeyRouter {
     let cancel = (): void => waiting.abort();
     const reply = untilKeysChange(gateway, keys, waiting.signal).then(async () => {
       stopTimer();
-      const now = withoutWait({ ...asked, request: await renewed(request) });
+      const now = {
+        ...asked,
+        request: withQuery(await renewed(request), 'index', undefined),
+        options: { ...options, index: 0 },
+      };
       const routed = this.read(now);
       if (routed === undefined) return ownReplyOf(now, gateway);
       if (routed.kind === 'proxied') ({ cancel } = routed);
@@ -237,7 +242,7 @@ export class KeyRouter {
           if (side === undefined) return Promise.resolve(ownReply(mixedTxn(ops, routingsNow())));
           return ownReplyOf(asked, this.#context.gateway);
         },
-        again: () => proxiedReplyOf(pass()),
+        again: isRepeatable(asked) ? () => proxiedReplyOf(pass()) : undefined,
         clock: this.#context.gateway.clock,
       });
     }
@@ -392,7 +397,7 @@ export class KeyRouter {
     const gone = new AbortController();
     const reply = merged
       .afterWait(asked, gone.signal)
-      .then((now) => this.#checkedList(merged, now, gone.signal));
+      .then((now) => this.#checkedList(merged, now, gone.signal, isRepeatable(asked)));
     return { kind: 'deferred', reply, cancel: () => gone.abort() };
   }
 
@@ -401,7 +406,7 @@ export class KeyRouter {
     merged: MergedLists,
     asked: RoutedRequest,
     signal: AbortSignal,
-    isFirst = true,
+    mayRepeat: boolean,
   ): Promise<Reply> {
     const { request, context, options } = asked;
     const { clock } = this.#context.gateway;
@@ -422,7 +427,7 @@ export class KeyRouter {
     const refusal = isStale(asked)
       ? undefined
       : await missedStepAfterPause(this.#stepCheck(asked, [request.rest], rules));
-    const isOld = terms() !== before || (isFirst && refusal === undefined && clock.monoMs() > dueMs);
+    const isOld = terms() !== before || (mayRepeat && refusal === undefined && clock.monoMs() > dueMs);
     const instead = isOld ? this.#checkedList(merged, asked, signal, false) : refusal;
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;

@@ -1,5 +1,5 @@
 import type { ProxiedRequest } from '../../compat/http/interceptor.ts';
-import { withQuery, type ApiRequest, type RouteResult } from '../../compat/wire/http.ts';
+import type { ApiRequest, RouteResult } from '../../compat/wire/http.ts';
 import type { RoutedRequest } from '../../compat/routes/serve-locally.ts';
 import { consulIndexMax } from '../consul/rules/consul-index.ts';
 
@@ -8,12 +8,6 @@ export type Routed = RouteResult | ProxiedRequest | undefined;
 
 export function isBlocking({ options }: RoutedRequest): boolean {
   return options.index > 0;
-}
-
-/** The same read, which returns at once. */
-export function withoutWait(asked: RoutedRequest): RoutedRequest {
-  const request = withQuery(asked.request, 'index', undefined);
-  return { ...asked, request, options: { ...asked.options, index: 0 } };
 }
 
 /** Whether the request is a blocking query with an index that Consul has returned. */

@@ -54,22 +54,24 @@ test('a consistent read does not fail because the gateways’ token may not read
 });
 
 test.each([
-  ['a key', 'kv/app/a'],
-  ['a watch', 'kv/app/a?index=1'],
-  ['a list over both sides', 'kv/app/?recurse'],
-  ['a transaction', 'txn'],
-])('%s is read once more if the check of the term key was slow, as during an election', async (_, path) => {
+  ['a key is read once more', 'kv/app/a', 2],
+  ['a list over both sides is read once more', 'kv/app/?recurse', 2],
+  ['a transaction is read once more', 'txn', 2],
+  ['a watch is not repeated', 'kv/app/a?index=1', 1],
+  ['a consistent read is not repeated', 'kv/app/a?consistent', 1],
+])('%s if the check of the term key was slow, as during an election', async (_, path, reads) => {
   migrating.phases.set(...migrating.phases.rules, ruleOf('kv', 'app/moved/', 'cutover'));
   source.set('_gw/term/app/', '1');
+  source.set('app/a', 'after 0 checks');
   let checks = 0;
   source.bend = ({ url }) => {
     if (!url.includes('_gw/term/')) return;
     passMs += 1000;
-    source.set('app/a', `during check ${++checks}`);
+    source.set('app/a', `after ${++checks} checks`);
   };
   const body = JSON.stringify([{ KV: { Verb: 'get', Key: 'app/a' } }]);
   const { text } = await migrating.http.request(`/v1/${path}`, path === 'txn' ? { method: 'PUT', body } : {});
-  expect([checks, text]).toEqual([2, expect.stringContaining(btoa('during check 1'))]);
+  expect([checks, text]).toEqual([reads, expect.stringContaining(btoa(`after ${reads - 1} checks`))]);
 });
 
 describe('a consistent transaction that only reads', () => {
