@@ -33,8 +33,8 @@ interface Harm {
   readonly wasHit?: IsHit;
   /** The responses among which it is counted. If omitted: all. */
   readonly among?: IsHit;
-  /** The responses by which a single gateway is judged. If omitted: all of its own. */
-  readonly isOfGateway?: IsHit;
+  /** The responses that may only have moved from another gateway, unless the fleet has more such harm. If omitted: none. */
+  readonly mayHaveMoved?: IsHit;
   readonly riseMin: number;
   /** Whether a rise counts only if the first window says what is usual. */
   readonly needsBaseline?: boolean;
@@ -107,7 +107,7 @@ const delaysOf = (unexplainedMs: (row: Responses[number]) => number): readonly H
       name: 'slow',
       among: ({ fromMs }) => fromMs !== null,
       // The time at a light agent depends on its distance, and a distant one may change its gateway.
-      isOfGateway: ({ by }) => by !== 'agent',
+      mayHaveMoved: ({ by }) => by === 'agent',
       isHit: (row) => unexplainedMs(row) >= ms,
       wasHit: ({ fromMs }) => (fromMs ?? 0) >= ms / 2,
       riseMin: shareRiseMin,
@@ -173,7 +173,7 @@ function interruptions(a: Report, b: Report): readonly Judged[] {
 }
 
 function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
-  const { isHit, wasHit = isHit, among = () => true, isOfGateway = () => true, riseMin } = harm;
+  const { isHit, wasHit = isHit, among = () => true, mayHaveMoved = () => false, riseMin } = harm;
   const rowsOf = ({ responses = [] }: Report): Responses =>
     responses.filter((row) => row.kind === kind && among(row));
   const [before, after] = [rowsOf(a), rowsOf(b)];
@@ -186,16 +186,19 @@ function judgeHarm(harm: Harm, kind: string, a: Report, b: Report): Judged {
   const change = `${is}. Before: ${was}`;
   const metric = { name: `responses:${kind}:${harm.name}`, title: kindTitle(kind), a: was, b: is, change };
 
-  const hasRisenAt = (isThere: IsHit): boolean =>
+  const hasRisenAt = (isThere: IsHit, min = riseMin): boolean =>
     (harm.needsBaseline !== true || x.of >= baselineMin) &&
-    hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), riseMin);
+    hasRisen(rateIn(before.filter(isThere), wasHit), rateIn(after.filter(isThere), isHit), min);
+  const hasRisenAtAll = hasRisenAt(() => true, 0);
   // Such a refusal is no matter of chance: that request fails every time.
   const isRefused: IsHit = (row) => isConflict(row) && row.by === 'gateway';
   const isWorse =
     (isHit === isFailure && hits.some(isRefused) && !before.some(isRefused)) ||
     (x.of < baselineMin && !before.some(wasHit) && harm.isClear(hits, after)) ||
     hasRisenAt(() => true) ||
-    valuesOf(hits, 'gateway').some((name) => hasRisenAt((row) => row.gateway === name && isOfGateway(row))) ||
+    valuesOf(hits, 'gateway').some((name) =>
+      hasRisenAt((row) => row.gateway === name && (hasRisenAtAll || !mayHaveMoved(row))),
+    ) ||
     groupBy(b.gateways ?? [], ({ region }) => region).some((region) =>
       hasRisenAt(({ gateway }) => region.some(({ name }) => name === gateway)),
     );

@@ -114,6 +114,18 @@ describe('two reports compared', () => {
     expect(metrics.find(({ name }) => name === 'responses:dns:slow')?.verdict ?? 'same').toBe(verdict);
   });
 
+  test("slow DNS answers at one gateway's hosts are worse, also if they are few in the fleet", () => {
+    const row = { kind: 'dns', outcome: 'ok', by: 'agent', fromMs: 0, count: 100 };
+    const quick = ['gw-1', 'gw-2', 'gw-3', 'gw-4', 'gw-5'].map((gateway) => ({ ...row, gateway }));
+    const slow = { ...row, gateway: 'gw-1', fromMs: 200, count: 20 };
+    const { metrics } = compareReports(
+      { ...base, responses: quick },
+      { ...report({}, 'run-2'), responses: [...quick, slow] },
+      defaultThresholds,
+    );
+    expect(metrics.find(({ name }) => name === 'responses:dns:slow')?.verdict).toBe('worse');
+  });
+
   test('a difference that awaits its second look turns no gate red', () => {
     const evidence = syntheticEvidence({ reads: 300 });
     const { counts } = must(evidence.parts[0]?.cells[0]);
