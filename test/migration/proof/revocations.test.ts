@@ -2,6 +2,7 @@ import { createSign, generateKeyPairSync } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { aclsTrustedMs } from '../../../compat/acl/revocations.ts';
+import { aclsNotCurrent } from '../../../compat/http/request/needs-current-acls.ts';
 import { must } from '../../../src/kernel/assert.ts';
 import { phases, type Phase } from '../../../src/state/migration/phases.ts';
 import { runCommand, type AgentProcess } from '../../support/agent-process.ts';
@@ -243,6 +244,35 @@ test('a gateway that is cut off serves only stale reads of its own zone, and the
     ]);
     expect(responses.map(([status]) => status)).toEqual([500, 500, 500, 200, 200]);
     expect(responses[0][1]).toContain('cannot tell whether the token was revoked');
+  } finally {
+    await fleet.close();
+  }
+});
+
+test('a watch shows the loss of its lock also at a gateway that cannot learn of revocations', async () => {
+  fleet = await FleetProcess.start({
+    detectsFailures: true,
+    regions: ['eu', 'eu'],
+    links: { delayMs: () => 0 },
+    config: { acl: { ...acl, tokens: { ...tokens, initial_management: management } } },
+  });
+  try {
+    const { url } = fleet.gateway('g2').agent;
+    await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/app/secret', {}))[0] === 200);
+    await fleet.delegate('app/', 'g2');
+    const { secret } = await granted();
+    const [, created] = await send(url, 'PUT', 'session/create', { TTL: '10s', NodeChecks: [] });
+    const { ID } = JSON.parse(created) as { ID: string };
+    expect(await send(url, 'PUT', `kv/app/lock?acquire=${ID}`, {}, secret)).toEqual([200, 'true']);
+    const [held] = JSON.parse((await send(url, 'GET', 'kv/app/lock'))[1]) as { ModifyIndex: number }[];
+    const watch: Request = ['GET', `kv/app/lock?index=${must(held).ModifyIndex}`, undefined, secret];
+    fleet.links?.cutOff(['g2']);
+
+    // A blocking query may return without a change.
+    let shown = await send(url, ...watch);
+    while (shown[1].includes(ID)) shown = await send(url, ...watch);
+    expect(shown).toEqual([200, expect.stringContaining('app/lock')]);
+    expect(await send(url, 'GET', 'kv/app/lock', undefined, secret)).toEqual([500, aclsNotCurrent.body]);
   } finally {
     await fleet.close();
   }
