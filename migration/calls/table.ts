@@ -287,7 +287,7 @@ export const calls = {
   written: call({
     topic: 'catalog-written',
     request: z.object({
-      /** The versions that the writer has of what was written. Null: it has not stored the write yet. */
+      /** The versions that the writer has of what was written. Null: it has not stored the write yet, or its call was lost. */
       rows: z
         .array(
           z.object({

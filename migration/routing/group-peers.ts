@@ -22,8 +22,10 @@ const contactEveryMs = 250;
 interface Peer {
   /** When that server's latest call of rule 2, or its latest reply to one, has arrived. */
   heardMs: number;
-  /** Resolves when the announcements for which no write has waited are answered, or have timed out. */
-  unawaited?: Promise<unknown>;
+  /** Resolves when all announcements to it are answered, or have timed out. */
+  pending?: Promise<unknown>;
+  /** Whether one has timed out, and that server has not been told so. */
+  hasMissed?: boolean;
 }
 
 /**
@@ -32,9 +34,8 @@ interface Peer {
  * 1. A write of the catalog is acknowledged only when the other servers have it, or know that they lack it and check their reads
  *    at Consul (catalog-reads.ts).
  * 2. A server that is stalled or cut off delays a write by one second, and the write is then acknowledged without it. So a server
- *    trusts its copy only while all others have replied to a call that it made within the last second. Replies and announcements
- *    share one ordered stream, so it has then received the announcement of every write that was acknowledged without it.
- *    An announcement that is lost with a broken connection is not repeated: replication alone brings that write.
+ *    trusts its copy only while all others have replied to a call that it made within the last second. Such a reply waits for the
+ *    announcements before it. If one of them was lost, it first tells the caller that it lacks a write.
  * 3. Writes of earlier phases are not announced. So after a step into `local-reads` a server trusts its copy only when all others
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
  * 4. A server that has made no call of rule 2 for a second no longer trusts its copy, so writes do not wait for it. The reply to
@@ -118,14 +119,14 @@ export class GroupPeers {
     const awaited: Promise<unknown>[] = [];
     for (const name of gateway.fellowServers()) {
       const peer = this.#peer(name);
-      const told = ask(gateway, name, calls.written, written).catch(() => undefined);
+      const told = ask(gateway, name, calls.written, written).catch(() => (peer.hasMissed = true));
       if (gateway.clock.monoMs() - peer.heardMs < writtenMsMax) awaited.push(told);
-      else peer.unawaited = Promise.all([peer.unawaited, told]).then(() => undefined);
+      peer.pending = Promise.all([peer.pending, told]).then(() => undefined);
     }
     await Promise.all(awaited);
   }
 
-  /** Rule 4. */
+  /** Rules 2 and 4. */
   async #called(from: string | undefined): Promise<null> {
     const { gateway, phases } = this.#context;
     const phase = phases.catalog?.phase ?? 'passthrough';
@@ -135,7 +136,11 @@ export class GroupPeers {
     if (caller === undefined) return null;
     const peer = this.#peer(caller.nodeName);
     peer.heardMs = gateway.clock.monoMs();
-    await peer.unawaited;
+    await peer.pending;
+    if (peer.hasMissed === true) {
+      await ask(gateway, caller.nodeName, calls.written, { rows: null });
+      peer.hasMissed = false;
+    }
     return null;
   }
 

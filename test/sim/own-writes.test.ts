@@ -1,8 +1,10 @@
 import { describe, expect, test } from '@jest/globals';
 import type { Method } from '../../compat/wire/http.ts';
 import { must } from '../../src/kernel/assert.ts';
+import type { Message } from '../../src/node/message.ts';
 import { getService } from '../../src/state/catalog/catalog.ts';
 import type { SimGateway } from './lib/gateway.ts';
+import { lose } from './lib/lose.ts';
 import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
 
 // In `local-reads`, a client behind a load balancer writes at one server of a group and reads at another.
@@ -110,6 +112,25 @@ test.each([0, 100, 300, 600])(
     });
   },
 );
+
+test("a server that has lost only the announcement shows the client's own registration", async () => {
+  await withCatalog(async (scene) => {
+    const { fleet, pass } = scene;
+    const writer = must(fleet.group.leader);
+    const reader = must(fleet.gateways.find((each) => each !== writer));
+    let lost = 0;
+    const isAnnouncement = ({ body }: Message): boolean =>
+      body.kind === 'call' && Buffer.from(body.body).includes('catalog-written');
+    lose([reader], (message) => isAnnouncement(message) && ++lost === 1);
+    loseEntries(fleet, reader, 3000);
+    await register(scene, writer, 'new');
+    for (let read = 0; read < 10; read++) {
+      expect(await send(scene, reader, 'GET', nodeUrl)).toContain('"new"');
+      await pass(100);
+    }
+    expect(lost).toBeGreaterThan(0);
+  });
+});
 
 test("a server that does not count the writer among its group shows the client's own registration", async () => {
   await withCatalog(async (scene) => {

@@ -6,7 +6,8 @@ import type { AclTokenPut } from '../../../src/state/acl/commands.ts';
 import { getAcl } from '../../../src/state/acl/values.ts';
 import { samples } from '../../node/sample-commands.ts';
 import type { SimGateway } from '../lib/gateway.ts';
-import { ap, eu, lose, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
+import { lose } from '../lib/lose.ts';
+import { ap, eu, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
 
 // A token logs out at a server in us.
 

@@ -1,8 +1,8 @@
 import { expect } from '@jest/globals';
 import { must } from '../../../src/kernel/assert.ts';
-import type { Message } from '../../../src/node/message.ts';
 import type { Fleet } from './fleet.ts';
 import type { SimGateway } from './gateway.ts';
+import { lose } from './lose.ts';
 import { runSeed } from './run-seed.ts';
 import type { Plan } from './plan.ts';
 
@@ -61,10 +61,6 @@ export function cutOff({ network }: Fleet, gateway: SimGateway): void {
 
 /** For `forMs`, log entries are lost on their way to a gateway. Probes and calls arrive. */
 export function loseEntries({ queue }: Fleet, gateway: SimGateway, forMs: number): void {
-  const receive = gateway.receive.bind(gateway);
-  gateway.receive = (from, payload) => {
-    const parcel = payload as { readonly messages: readonly Message[] };
-    receive(from, { ...parcel, messages: parcel.messages.filter(({ family }) => family !== 'replication') });
-  };
-  queue.after(forMs, () => Object.assign(gateway, { receive }));
+  const untilMs = queue.nowMs + forMs;
+  lose([gateway], ({ family }) => family === 'replication' && queue.nowMs < untilMs);
 }

@@ -1,12 +1,12 @@
 import type { SessionRenewals } from '../../../compat/fleet/session-renewals.ts';
 import { assert, must } from '../../../src/kernel/assert.ts';
 import { planGroup } from '../../../src/node/groups/group-forming.ts';
-import type { Message } from '../../../src/node/message.ts';
 import type { Command, CommandOutcome } from '../../../src/state/command.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import type { SessionValue } from '../../../src/state/values.ts';
 import { check } from '../../node/machine.ts';
 import type { SimGateway } from './gateway.ts';
+import { lose } from './lose.ts';
 import { QuietFleet } from './quiet-fleet.ts';
 import { Rng } from './rng.ts';
 import { contextOf, simHttp, type SimHttp } from './sim-http.ts';
@@ -137,17 +137,6 @@ export function withhold(gateways: readonly SimGateway[], text: string): () => v
       isOn && family === 'replication' && JSON.stringify(body, withoutValues).includes(text),
   );
   return () => void (isOn = false);
-}
-
-/** The gateways get none of these messages. */
-export function lose(gateways: readonly SimGateway[], isLost: (message: Message) => boolean): void {
-  for (const gateway of gateways) {
-    const receive = gateway.receive.bind(gateway);
-    gateway.receive = (from, payload) => {
-      const parcel = payload as { readonly messages: readonly Message[] };
-      receive(from, { ...parcel, messages: parcel.messages.filter((each) => !isLost(each)) });
-    };
-  }
 }
 
 const withoutValues = (name: string, value: unknown): unknown => (name === 'value' ? undefined : value);
