@@ -169,6 +169,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
     leaderships: () => fleet.machine.groups.leaderships().map((each) => leadershipPort(fleet, each)),
     serversOf: (ownerId) => replica.groups.get(ownerId)?.seats.map(({ name }) => name),
     fellowServers: () => fleet.machine.groups.fellowServers().map(({ name }) => name),
+    lacksMajority: () => fleet.machine.groups.lacksMajority,
     groupWaits: () => ({ callMs: fleet.machine.groups.waits.callMs, ownerWaitMs: port.ownerWaitMs }),
     ownHead: () => ({ origin: replica.origin, seq: replica.headSeq }),
     untilSeen: async (origin, seq, waitMs) => {

@@ -42,6 +42,8 @@ export interface GatewayPort {
   readonly serversOf: (ownerId: string) => readonly string[] | undefined;
   /** The node names of the other live servers of this server's groups, with their spares. */
   readonly fellowServers: () => readonly string[];
+  /** Whether most servers of one of those groups count as failed. */
+  readonly lacksMajority: () => boolean;
   /** How long a call to a fellow server may take, and `rpc_hold_timeout`. */
   readonly groupWaits: () => { readonly callMs: number; readonly ownerWaitMs: number };
   /** The origin of this gateway's log, and the seq of its newest entry. */

@@ -13,8 +13,6 @@ type Register = Pick<Row, 'kind' | 'key'>;
 
 /** How long a server delays its response for a write to arrive. After that its reads are checked at Consul until the write has arrived. */
 const arrivalMsMax = 250;
-/** How long reads are checked for a write that does not arrive. Replication from Consul brings it by then. */
-const awaitedMsMax = 5000;
 /** The time between the calls of rule 2. They overlap, so a server is late only if its replies take the rest of a second. */
 const contactEveryMs = 250;
 
@@ -24,7 +22,7 @@ interface Peer {
   heardMs: number;
   /** Resolves when all announcements to it are answered, or have timed out. */
   pending?: Promise<unknown>;
-  /** Whether one has timed out, and that server has not been told so. */
+  /** Whether one has timed out or was not sent, and that server has not been told so. */
   hasMissed?: boolean;
 }
 
@@ -35,7 +33,8 @@ interface Peer {
  *    at Consul (catalog-reads.ts).
  * 2. A server that is stalled or cut off delays a write by one second, and the write is then acknowledged without it. So a server
  *    trusts its copy only while all others have replied to a call that it made within the last second. Such a reply waits for the
- *    announcements before it. If one of them was lost, it first tells the caller that it lacks a write.
+ *    announcements before it. If one of them was lost, it first tells the caller that it lacks a write. Servers that count as failed
+ *    are not called, so a server does not trust its copy while they are a majority.
  * 3. Writes of earlier phases are not announced. So after a step into `local-reads` a server trusts its copy only when all others
  *    have applied that step and ended their older requests, and those writes have had time to arrive.
  * 4. A server that has made no call of rule 2 for a second no longer trusts its copy, so writes do not wait for it. The reply to
@@ -95,6 +94,7 @@ export class GroupPeers {
   /** Rules 2 and 3. */
   get #mayHaveMissedWrites(): boolean {
     const { gateway, phases } = this.#context;
+    if (gateway.lacksMajority()) return true;
     const isOutOfTouch = gateway.clock.monoMs() - this.#contactMs >= writtenMsMax;
     return (isOutOfTouch || this.#settledStep !== phases.catalog?.step) && gateway.fellowServers().length > 0;
   }
@@ -117,10 +117,17 @@ export class GroupPeers {
   async #tell(written: Written): Promise<void> {
     const { gateway } = this.#context;
     const awaited: Promise<unknown>[] = [];
-    for (const name of gateway.fellowServers()) {
+    const fellows = gateway.fellowServers();
+    // A server that this one does not count among its own may still rely on its replies.
+    for (const name of new Set([...fellows, ...this.#peers.keys()])) {
       const peer = this.#peer(name);
+      const isTrusting = gateway.clock.monoMs() - peer.heardMs < writtenMsMax;
+      if (!isTrusting && !fellows.includes(name)) {
+        peer.hasMissed = true;
+        continue;
+      }
       const told = ask(gateway, name, calls.written, written).catch(() => (peer.hasMissed = true));
-      if (gateway.clock.monoMs() - peer.heardMs < writtenMsMax) awaited.push(told);
+      if (isTrusting) awaited.push(told);
       peer.pending = Promise.all([peer.pending, told]).then(() => undefined);
     }
     await Promise.all(awaited);
@@ -199,11 +206,12 @@ export class GroupPeers {
     return null;
   }
 
+  /** After `limits.lag`, replication from Consul has brought the write, or the copy is too old to be read. */
   async #untilArrived(written: Written): Promise<void> {
-    const { gateway } = this.#context;
+    const { gateway, settings } = this.#context;
     const { promise, resolve } = Promise.withResolvers<void>();
     const stop = gateway.onCommit(() => (this.#has(written) ? resolve() : undefined));
-    await inTime(gateway.clock, awaitedMsMax, promise);
+    await inTime(gateway.clock, settings.lagMsMax, promise);
     stop();
   }
 

@@ -132,13 +132,16 @@ test("a server that has lost only the announcement shows the client's own regist
   });
 });
 
-test("a server that does not count the writer among its group shows the client's own registration", async () => {
+test.each([
+  ['a server that does not count the writer among its group', 'reader'],
+  ['a server that the writer does not count among its group', 'writer'],
+])("%s shows the client's own registration", async (_, forgetful) => {
   await withCatalog(async (scene) => {
     const { fleet, pass } = scene;
     const reader = must(fleet.group.leader);
     const writer = must(fleet.gateways.find((each) => each !== reader));
-    const { groups } = reader.process.machine;
-    const others = groups.fellowServers().filter(({ name }) => name !== writer.name);
+    const { groups } = (forgetful === 'reader' ? reader : writer).process.machine;
+    const others = groups.fellowServers().filter(({ name }) => name !== writer.name && name !== reader.name);
     groups.fellowServers = () => others;
     await register(scene, writer, 'old');
     await pass(2000);
@@ -147,6 +150,18 @@ test("a server that does not count the writer among its group shows the client's
     fleet.migration.links.proxy = (name) => (name === reader.name ? 200 : undefined);
     await register(scene, writer, 'new');
     expect(await send(scene, reader, 'GET', nodeUrl)).toContain('"new"');
+  });
+});
+
+test("a server that has long been cut off from its group shows the client's own registration", async () => {
+  await withCatalog(async (scene) => {
+    const { fleet, owner, other, pass } = scene;
+    cutOff(fleet, other);
+    await pass(40_000);
+    expect(other.process.machine.groups.fellowServers()).toEqual([]);
+    fleet.migration.links.proxy = (name) => (name === other.name ? 200 : undefined);
+    await register(scene, owner, 'new');
+    expect(await send(scene, other, 'GET', nodeUrl)).toContain('"new"');
   });
 });
 

@@ -7,6 +7,7 @@ export class WithoutGroups {
   readonly leaderships: GatewayPort['leaderships'] = () => [];
   readonly serversOf: GatewayPort['serversOf'] = () => undefined;
   readonly fellowServers: GatewayPort['fellowServers'] = () => [];
+  readonly lacksMajority: GatewayPort['lacksMajority'] = () => false;
   readonly groupWaits: GatewayPort['groupWaits'] = () => ({ callMs: writtenMsMax, ownerWaitMs: 0 });
   readonly backlog: GatewayPort['backlog'] = () => ({ messages: 0, bytes: 0 });
 }

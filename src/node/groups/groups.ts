@@ -206,7 +206,7 @@ export class Groups {
   fellowServers(): readonly FellowServer[] {
     const { swim, replica } = this.#options;
     const { groups } = replica;
-    const own = [...[...this.#seats.keys()].filter((id) => this.hasSeat(id)), ...this.spareOf()];
+    const own = this.#ownGroups();
     if (own.length === 0) return none;
     const seated = own.flatMap((id) => this.#active(id)?.seats ?? []).map(({ nodeId }) => nodeId);
     const spares = spareServers({ members: swim.members(), groups }, swim.self.facts.region).map(
@@ -218,6 +218,15 @@ export class Groups {
       .filter((nodeId) => nodeId !== replica.nodeId && this.#isLive(nodeId))
       .flatMap((nodeId) => swim.memberById(nodeId)?.facts ?? [])
       .map(({ id, name, endpoint }) => ({ name, endpoint, indexSuffix: indexSuffixOf(groups, id) }));
+  }
+
+  /** Whether most servers of a group in which this one has a seat, or is a spare, are no live members. */
+  get lacksMajority(): boolean {
+    return this.#ownGroups().some((id) => !this.hasMajority(id));
+  }
+
+  #ownGroups(): readonly string[] {
+    return [...[...this.#seats.keys()].filter((id) => this.hasSeat(id)), ...this.spareOf()];
   }
 
   get waits(): FellowWaits {
