@@ -242,7 +242,7 @@ test('a short shadow says how little it proves, and after the cutover the report
     expect(await site.gate('report-persistent', 'cutover')).toMatchObject({
       warns: true,
       detail: expect.stringMatching(
-        `^only ${compared} reads of clients were compared in .* could still differ$`,
+        `^only ${compared} reads of clients were compared in .* could still differ \\(counted for lent-0/\\)$`,
       ),
     });
     await site.step('cutover');
