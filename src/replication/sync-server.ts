@@ -10,7 +10,7 @@ import { bodyOf, isOverwritten, type EntryBody, type OriginName, type OriginSeen
 import { entriesPerMessageMax, originsMax, rangesMax, rowsMax } from './messages.ts';
 import { bucketOf, type OriginTable } from './origin-table.ts';
 import type { Outbox } from './outbox.ts';
-import { bodyBytes, packetBytes, recordBytes } from './sizes.ts';
+import { bodyBytes, packetBytes, recordBytes, recordsPerStep } from './sizes.ts';
 import { StatePages } from './state-pages.ts';
 import { contextOfOrigins } from './superseded.ts';
 import type {
@@ -26,6 +26,8 @@ import type {
 const servedMax = 3;
 const idleMs = 3000;
 const pageBytesMax = 48 * 1024;
+/** Deletions are so small that a full page of them would delay the requests of the gateway that merges it. */
+const pageRecordsMax = 2 * recordsPerStep;
 const queuedBytesMax = 512 * 1024;
 const busyRetryMs = 80;
 
@@ -109,6 +111,7 @@ export class SyncServer {
     const groups: SyncGroup[] = [];
     let bytes = 0;
     let entries = 0;
+    let records = 0;
     let whole = true;
     for (const { origin, ranges } of message.items) {
       const existing = this.#log.originLog(origin);
@@ -123,7 +126,7 @@ export class SyncServer {
       for (const range of ranges.toReversed()) {
         const to = Math.min(range.to, head);
         if (to < range.from) continue;
-        if (entries >= entriesPerMessageMax || bytes >= pageBytesMax) {
+        if (entries >= entriesPerMessageMax || bytes >= pageBytesMax || records >= pageRecordsMax) {
           whole = false;
           break;
         }
@@ -133,14 +136,17 @@ export class SyncServer {
           entriesPerMessageMax - entries,
           pageBytesMax - bytes,
         );
+        let last: (typeof read)[number] | undefined;
         for (const entry of read) {
+          if (records >= pageRecordsMax) break;
+          last = entry;
           entries += 1;
+          records += entry.records.length;
           const isLeft = entry.records.length > 0;
           if (isLeft) bodies.push(bodyOf(entry));
           else addNewestFirst(superseded, entry.seq);
           bytes += isLeft ? bodyBytes(entry) : 2;
         }
-        const last = read.at(-1);
         // The log decides how much it reads, so what it left out is looked up instead of calculated.
         if (last !== undefined && hasBelow(existing.seen, range.from, last.seq)) {
           whole = false;

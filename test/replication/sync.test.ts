@@ -21,6 +21,22 @@ describe('superseded entries of a log', () => {
   });
 });
 
+test('no page of a sync has more than 256 records, however small they are', () => {
+  const world = new World({ seed: 1, regions: [1, 1], encode: true });
+  world.run(1000);
+  const [writer, reader] = [world.at(0), world.at(1)];
+  world.crash(reader);
+  for (let i = 0; i < 3000; i++) world.write(writer, `${i}`, value(i, 1));
+  world.run(5000);
+  const pages: number[] = [];
+  world.onReceived = (_, message) => {
+    if (message.kind === 'sync-page') pages.push(message.groups.flatMap(({ dots }) => dots).length);
+  };
+  world.restart(reader);
+  expect(world.runUntil(() => world.alike(), 5000)).toBeDefined();
+  expect(Math.max(...pages)).toBe(256);
+});
+
 describe('an entry that a sync brings before the broadcast does', () => {
   test('is forwarded to the children in the tree, which would otherwise wait for the next write', () => {
     const world = new World({ seed: 5, regions: [30] });
