@@ -1,10 +1,10 @@
-import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Gate } from '../../../migration/gates/gates.ts';
 import type { StepReport } from '../../../migration/steps/step-coordinator.ts';
 import type { AgentProcess } from '../../support/agent-process.ts';
 import { FleetClient } from '../../support/fleet-client.ts';
 import { type FleetGateway, FleetProcess } from '../../support/fleet-process.ts';
+import { shortQueries } from '../../support/patience.ts';
 import { describeRealConsul, type RealConsul, startRealConsul } from '../../support/real-consul.ts';
 import { HostProgram, hostServices, LockHolder, startHostAgent, Watcher } from './catalog-clients.ts';
 import { RegistrationClients } from './registration-clients.ts';
@@ -78,7 +78,8 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
     (await agent.json<{ Config: { NodeID: string } }>('/v1/agent/self')).Config.NodeID;
 
   beforeAll(async () => {
-    consul = await startRealConsul();
+    // This file reads at Consul. The gate `consul-servers` may see that.
+    consul = await startRealConsul({ config: shortQueries });
     source = new FleetClient(consul.url);
     [host, fleet] = await Promise.all([
       startHostAgent('web1', consul),
@@ -228,8 +229,6 @@ describeRealConsul('the catalog of a Consul that is moved', () => {
       expect((await web1.put('/v1/agent/service/register', legacy)).status).toBe(200);
       await step('cutover', short);
       await registrars.atLeast(50);
-      // This file has read at Consul, and the gate `consul-servers` sees that for two intervals of Consul's metrics.
-      await delay(20_000);
       await step('final');
       await registrars.atLeast(50);
       await judge({ g1, g2, web1 });
