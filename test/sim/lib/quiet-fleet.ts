@@ -33,6 +33,11 @@ export class QuietFleet {
     const quiet = new QuietFleet(seed, regions, options);
     for (let i = 0; i < count; i++) quiet.fleet.addGateway();
     await quiet.pass(4000);
+    // Gossip can miss a member, which the next comparison brings.
+    await quiet.until(
+      () => quiet.fleet.up.every(({ process }) => process.machine.swim.liveCount() === count),
+      15_000,
+    );
     return quiet;
   }
 
