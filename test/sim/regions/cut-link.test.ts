@@ -8,6 +8,8 @@ test('a cut link is named, fails its requests at once, and fails no member', asy
   const { port, machine } = server.process;
   const heal = cutRegion(quiet, 1, 2);
   await quiet.pass(40_000);
+  // A member behind the cut is suspected now and then. Until it refutes that, it may be dead, and its link is not named.
+  await quiet.until(() => machine.swim.members().every(({ state }) => state === 'alive'), 10_000);
   expect(port.linksDown()).toEqual(['g2', 'g5', 'g8']);
   const startMs = quiet.fleet.nowMs;
   const refusal = { reason: 'the link to group r2 is down' };
