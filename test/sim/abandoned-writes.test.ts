@@ -44,9 +44,12 @@ const obstacles: Readonly<Record<string, () => Promise<Obstacle>>> = {
     world = await ThreeRegions.start([true, false, false]);
     const { quiet } = world;
     const leader = world.actor(eu);
+    // A flush that is already under way would not be slow.
+    await quiet.pass(100);
     for (const each of world.of(eu)) if (each !== leader) quiet.fleet.slowDown(each, Infinity, 1500);
     void quiet.send(leader, put('app/earlier', ''));
     await quiet.pass(50);
+    expect(readReplica(leader, 'app/earlier').value ?? undefined).toBeUndefined();
     return { quiet, at: world.quiet.at(us) };
   },
   "for the handoff of its zone to another region's group": async () => {
