@@ -217,7 +217,8 @@ describe('a revocation in a group that has never migrated', () => {
   });
 });
 
-test('a gateway that is cut off serves only stale reads of its own zone, and the owner of the root zone goes on', async () => {
+/** Runs `work` in a region of two gateways, with the address of the second one, which owns `app/`. */
+async function withOwnZone(work: (url: string) => Promise<void>): Promise<void> {
   fleet = await FleetProcess.start({
     detectsFailures: true,
     regions: ['eu', 'eu'],
@@ -228,6 +229,14 @@ test('a gateway that is cut off serves only stale reads of its own zone, and the
     const { url } = fleet.gateway('g2').agent;
     await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/app/secret', {}))[0] === 200);
     await fleet.delegate('app/', 'g2');
+    await work(url);
+  } finally {
+    await fleet.close();
+  }
+}
+
+test('a gateway that is cut off serves only stale reads of its own zone, and the owner of the root zone goes on', async () => {
+  await withOwnZone(async (url) => {
     const { secret, accessor } = await granted();
     expect(await send(url, 'PUT', 'kv/app/written', {}, secret)).toEqual([200, 'true']);
     fleet.links?.cutOff(['g2']);
@@ -244,22 +253,11 @@ test('a gateway that is cut off serves only stale reads of its own zone, and the
     ]);
     expect(responses.map(([status]) => status)).toEqual([500, 500, 500, 200, 200]);
     expect(responses[0][1]).toContain('cannot tell whether the token was revoked');
-  } finally {
-    await fleet.close();
-  }
+  });
 });
 
 test('a watch shows the loss of its lock also at a gateway that cannot learn of revocations', async () => {
-  fleet = await FleetProcess.start({
-    detectsFailures: true,
-    regions: ['eu', 'eu'],
-    links: { delayMs: () => 0 },
-    config: { acl: { ...acl, tokens: { ...tokens, initial_management: management } } },
-  });
-  try {
-    const { url } = fleet.gateway('g2').agent;
-    await fleet.until('it writes', async () => (await send(url, 'PUT', 'kv/app/secret', {}))[0] === 200);
-    await fleet.delegate('app/', 'g2');
+  await withOwnZone(async (url) => {
     const { secret } = await granted();
     const [, created] = await send(url, 'PUT', 'session/create', { TTL: '10s', NodeChecks: [] });
     const { ID } = JSON.parse(created) as { ID: string };
@@ -273,9 +271,7 @@ test('a watch shows the loss of its lock also at a gateway that cannot learn of 
     while (shown[1].includes(ID)) shown = await send(url, ...watch);
     expect(shown).toEqual([200, expect.stringContaining('app/lock')]);
     expect(await send(url, 'GET', 'kv/app/lock', undefined, secret)).toEqual([500, aclsNotCurrent.body]);
-  } finally {
-    await fleet.close();
-  }
+  });
 });
 
 test('a revocation is not acknowledged while most of the region, which trusts each other, lacks it', async () => {
