@@ -131,10 +131,9 @@ function meets({ beganMs, endedMs }: Failure, spans: readonly Span[]): boolean {
 /** From each line of the machine's journal that matches `begin`, to the next one that matches `end`. */
 async function spansIn({ system }: Machine, begin: string, end: string): Promise<readonly Span[]> {
   const journal = await system.run('journalctl --sync; journalctl --output=short-unix');
-  const span = new RegExp(`^([\\d.]+) (.*)(?:${begin})[^]*?^([\\d.]+) .*(?:${end})`, 'gm');
-  return [...journal.matchAll(span)].map(([, from, text = '', to]) => ({
-    // The journal notes when a line has arrived, which may be after its effect. A program's own time is exact.
-    fromMs: Date.parse(/\S+T[\d:.]+Z/.exec(text)?.[0] ?? '') || Number(from) * 1000,
+  const span = new RegExp(`^([\\d.]+) .*(?:${begin})[^]*?^([\\d.]+) .*(?:${end})`, 'gm');
+  return [...journal.matchAll(span)].map(([, from, to]) => ({
+    fromMs: Number(from) * 1000,
     toMs: Number(to) * 1000,
   }));
 }
