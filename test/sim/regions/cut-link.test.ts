@@ -25,3 +25,14 @@ test('a cut link is named, fails its requests at once, and fails no member', asy
   await quiet.until(() => port.linksDown().length === 0, 30_000);
   expect((await quiet.do(server, put('r2/k', '1'))).kind).toBe('kv');
 });
+
+// A known fault: while a member behind the cut is suspected, its link is not named, and requests to it wait.
+test.failing('a cut link stays named for as long as the cut lasts', async () => {
+  const quiet = await regionsOfThree(3);
+  cutRegion(quiet, 1, 2);
+  await quiet.pass(40_000);
+  for (let second = 0; second < 60; second++) {
+    expect(quiet.at(1).process.port.linksDown()).toEqual(['g2', 'g5', 'g8']);
+    await quiet.pass(1000);
+  }
+});
