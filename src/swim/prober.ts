@@ -59,8 +59,8 @@ export class Prober {
   readonly #relays = new Map<number, Relay>();
   /** Rounds since the last probe. */
   #rounds = 0;
-  /** Since when live members of other regions have not responded directly, by id. */
-  readonly #silentSinceMs = new Map<string, number>();
+  /** By id: since when live members of other regions have not responded directly, and when they last counted as alive. */
+  readonly #silences = new Map<string, { readonly sinceMs: number; aliveMs: number }>();
   /** Probes of other regions that have failed since one was answered. */
   #farFailures = 0;
   #sweptMs = -Infinity;
@@ -104,25 +104,31 @@ export class Prober {
   /** Pings a member of another region in every round, until it responds directly. Its silence raises no suspicion. */
   doubtLink(member: Member): void {
     const { id } = member.facts;
-    if (this.#core.isFar(member) && !this.#silentSinceMs.has(id))
-      this.#silentSinceMs.set(id, this.#core.nowMs);
+    const { nowMs } = this.#core;
+    if (this.#core.isFar(member) && !this.#silences.has(id))
+      this.#silences.set(id, { sinceMs: nowMs, aliveMs: nowMs });
   }
 
   /** See `Swim.isLinkDown`. */
   isLinkDown(id: string, forMs: number): boolean {
     const { nowMs, roster, profile } = this.#core;
-    const silentMs = nowMs - (this.#silentSinceMs.get(id) ?? nowMs);
-    return silentMs >= Math.max(forMs, 3 * profile.probeIntervalMs) && roster.get(id)?.state === 'alive';
+    const silence = this.#silences.get(id);
+    const member = silence && roster.get(id);
+    if (silence === undefined || member === undefined || !isLive(member)) return false;
+    // A suspected member may be dead, so only its silence up to the suspicion counts against the link.
+    const untilMs = member.state === 'alive' ? nowMs : silence.aliveMs;
+    return untilMs - silence.sinceMs >= Math.max(forMs, 3 * profile.probeIntervalMs);
   }
 
   #checkLinks(): void {
     const core = this.#core;
-    for (const id of this.#silentSinceMs.keys()) {
+    for (const [id, silence] of this.#silences) {
       const member = core.roster.get(id);
       if (member === undefined || !isLive(member)) {
-        this.#silentSinceMs.delete(id);
+        this.#silences.delete(id);
         continue;
       }
+      if (member.state === 'alive') silence.aliveMs = core.nowMs;
       const seq = core.nextSeq;
       this.#giveUp(seq, this.#track(seq, member, 'over'));
       this.#ping(seq, member, 'stream');
@@ -380,7 +386,7 @@ export class Prober {
     const probe = this.#probes.get(ack.seq);
     if (probe?.member.facts.id !== ack.sender) return;
     // Requests travel on the stream, which recovers later than packets do.
-    if (ack.stream) this.#silentSinceMs.delete(ack.sender);
+    if (ack.stream) this.#silences.delete(ack.sender);
     else if (ack.relayed && probe.phase === 'indirect') this.doubtLink(probe.member);
     const isMeasurement = !ack.relayed && !ack.stream && probe.pausedMs === core.pausedMs;
     if (isMeasurement) core.roundTrips.measure(ack.sender, core.nowMs - probe.sentMs, ack.coordinate);

@@ -228,7 +228,7 @@ export class Swim {
     return id === this.#core.selfId ? this.coordinate() : this.#core.roundTrips.coordinateOf(id);
   }
 
-  /** Whether a member of another region counts as alive, but has not answered this one directly for this long. */
+  /** Whether a member of another region has counted as alive for this long without answering this one directly. */
   isLinkDown(id: string, forMs: number): boolean {
     return this.#prober.isLinkDown(id, forMs);
   }

@@ -8,8 +8,6 @@ test('a cut link is named, fails its requests at once, and fails no member', asy
   const { port, machine } = server.process;
   const heal = cutRegion(quiet, 1, 2);
   await quiet.pass(40_000);
-  // A member behind the cut is suspected now and then. Until it refutes that, it may be dead, and its link is not named.
-  await quiet.until(() => machine.swim.members().every(({ state }) => state === 'alive'), 10_000);
   expect(port.linksDown()).toEqual(['g2', 'g5', 'g8']);
   const startMs = quiet.fleet.nowMs;
   const refusal = { reason: 'the link to group r2 is down' };
@@ -26,13 +24,25 @@ test('a cut link is named, fails its requests at once, and fails no member', asy
   expect((await quiet.do(server, put('r2/k', '1'))).kind).toBe('kv');
 });
 
-// A known fault: while a member behind the cut is suspected, its link is not named, and requests to it wait.
-test.failing('a cut link stays named for as long as the cut lasts', async () => {
+test('a cut link stays named for as long as the cut lasts, also while its members are suspected', async () => {
   const quiet = await regionsOfThree(3);
   cutRegion(quiet, 1, 2);
   await quiet.pass(40_000);
-  for (let second = 0; second < 60; second++) {
-    expect(quiet.at(1).process.port.linksDown()).toEqual(['g2', 'g5', 'g8']);
-    await quiet.pass(1000);
+  const { port, machine } = quiet.at(1).process;
+  const states = new Set<string>();
+  for (let look = 0; look < 600; look++) {
+    expect(port.linksDown()).toEqual(['g2', 'g5', 'g8']);
+    for (const { state } of machine.swim.members()) states.add(state);
+    await quiet.pass(100);
   }
+  expect([...states].toSorted()).toEqual(['alive', 'suspect']);
+});
+
+test('a member that has died behind a cut link is no longer named once it counts as failed', async () => {
+  const quiet = await regionsOfThree(3);
+  cutRegion(quiet, 1, 2);
+  await quiet.pass(40_000);
+  quiet.at(8).crash('killed');
+  await quiet.pass(40_000);
+  expect(quiet.at(1).process.port.linksDown()).toEqual(['g2', 'g5']);
 });
