@@ -1,6 +1,7 @@
 import { consulIsAtLeast } from '../../../test/support/real-consul.ts';
 import type { Machine, Site } from '../../../test/site/site.ts';
 import type { Failure } from '../clients/observations.ts';
+import { spansIn, type Span } from './journal-spans.ts';
 
 /** What the clients may lose in a step. No step may cost an acknowledged write or a lock. */
 export interface Losses {
@@ -104,11 +105,6 @@ export async function electionsIn(servers: readonly Machine[]): Promise<readonly
   return spans.flat().map(({ fromMs }) => fromMs);
 }
 
-interface Span {
-  readonly fromMs: number;
-  readonly toMs: number;
-}
-
 async function outsideRestarts(failures: readonly Failure[], { hosts }: Site): Promise<readonly Failure[]> {
   const restarts = new Map<string, readonly Span[]>();
   for (const host of hosts)
@@ -126,14 +122,4 @@ async function outsideRestarts(failures: readonly Failure[], { hosts }: Site): P
 
 function meets({ beganMs, endedMs }: Failure, spans: readonly Span[]): boolean {
   return spans.some(({ fromMs, toMs }) => beganMs <= toMs && endedMs >= fromMs);
-}
-
-/** From each line of the machine's journal that matches `begin`, to the next one that matches `end`. */
-async function spansIn({ system }: Machine, begin: string, end: string): Promise<readonly Span[]> {
-  const journal = await system.run('journalctl --sync; journalctl --output=short-unix');
-  const span = new RegExp(`^([\\d.]+) .*(?:${begin})[^]*?^([\\d.]+) .*(?:${end})`, 'gm');
-  return [...journal.matchAll(span)].map(([, from, to]) => ({
-    fromMs: Number(from) * 1000,
-    toMs: Number(to) * 1000,
-  }));
 }
