@@ -66,18 +66,18 @@ export class Responder {
 
   /** Evaluates a query again after its wait if its token has other permissions by now, or Consul serves it by now. */
   #afterWait(exchange: Exchange, route: Route, request: ApiRequest, options: ReadOptions): AfterWait {
-    return (answer, hasChanged = false) =>
-      this.#sender.after(
-        exchange,
-        hasChanged ? this.#renewedAfterCut(route, request, options) : renewed(request),
-        (now) => {
-          const unblocked = { ...options, index: 0 };
-          if (this.#isRerouted(exchange, route, now, unblocked)) return undefined;
-          if (now === request) return answer();
-          const result = serveLocally({ request: now, route, context: this.#options.context });
-          return this.#sender.send(exchange, result, unblocked);
-        },
-      );
+    return (answer, end) => {
+      const respond = (now: ApiRequest): void => {
+        const unblocked = { ...options, index: 0 };
+        if (this.#isRerouted(exchange, route, now, unblocked)) return undefined;
+        if (now === request) return answer();
+        const result = serveLocally({ request: now, route, context: this.#options.context });
+        return this.#sender.send(exchange, result, unblocked);
+      };
+      if (end === 'no-wait') return respond(request);
+      const asked = end === 'changed' ? this.#renewedAfterCut(route, request, options) : renewed(request);
+      return this.#sender.after(exchange, asked, respond);
+    };
   }
 
   /** Whether a request cannot be served by the permissions that this gateway knows, since it may have missed a revocation. */
@@ -198,7 +198,7 @@ export class Responder {
     return true;
   }
 
-  /** As `#isIntercepted`, for a blocking query that has waited. */
+  /** As `#isIntercepted`, for a blocking query that is about to return. */
   #isRerouted(exchange: Exchange, route: Route, request: ApiRequest, options: ReadOptions): boolean {
     if (this.#options.interceptor?.isIdle !== false) return false;
     return this.#isIntercepted(exchange, route, withQuery(request, 'index', undefined), options);
@@ -246,12 +246,14 @@ export class Responder {
     const stale: ReadOptions = { ...options, consistency: 'stale' };
     if (copied.kind === 'reply' || options.index <= 0) return this.#sender.send(exchange, copied, stale);
     const { fromCopy, context } = this.#options;
-    return this.#sendBlocking(exchange, copied, stale, (answer) =>
-      this.#sender.after(exchange, renewed(request), (now) => {
-        const again = fromCopy?.({ request: now, route, context, options });
-        if (again?.kind === 'read' && again.key === copied.key) return answer();
-        return this.respond(exchange, route, withQuery(now, 'index', undefined));
-      }),
+    return this.#sendBlocking(exchange, copied, stale, (answer, end) =>
+      end === 'no-wait'
+        ? answer()
+        : this.#sender.after(exchange, renewed(request), (now) => {
+            const again = fromCopy?.({ request: now, route, context, options });
+            if (again?.kind === 'read' && again.key === copied.key) return answer();
+            return this.respond(exchange, route, withQuery(now, 'index', undefined));
+          }),
     );
   }
 
@@ -280,7 +282,7 @@ export class Responder {
   ): void {
     onHalfClose(exchange, () => {
       if (!exchange.res.headersSent)
-        afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }));
+        afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }), 'expired');
     });
     this.#sender.send(exchange, read, options, fresh, afterWait);
   }

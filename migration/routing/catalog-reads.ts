@@ -53,15 +53,15 @@ export class CatalogReads {
   /** Whether the copy serves a read that is not `?consistent`, perhaps after `checked`. */
   serves(asked: RoutedRequest, rule: PhaseRule): boolean {
     if (isStale(asked)) return this.#copy.servesStale([rule], asked.options.maxStaleMs);
-    // A query with Consul's index would return at once. A query with this gateway's index waits at this gateway, and is checked afterwards.
-    return this.#copy.isCurrent([rule]) && !(hasConsulIndex(asked) && this.#isBehindShown(rule));
+    // A query with Consul's index would return at once, again and again. One with this gateway's index is checked when it returns.
+    return this.#copy.isCurrent([rule]) && !(hasConsulIndex(asked) && this.#isInDoubt(rule));
   }
 
   /** Routes a read that the copy `serves`. Undefined: the copy is not in doubt. */
   checked(read: CatalogRead): Routed {
     const { asked, rule } = read;
     if (isStale(asked) || isBlocking(asked) || this.#context.proxy === undefined) return undefined;
-    if (!this.#isBehindShown(rule) && !this.#peers.mayLackWrites) return undefined;
+    if (!this.#isInDoubt(rule)) return undefined;
     // Other clients may share the request to Consul, so it goes on when this client leaves.
     return { kind: 'proxied', reply: this.#serve(read), cancel: () => undefined };
   }
@@ -80,6 +80,10 @@ export class CatalogReads {
     if (index > (timeline === this.#shown.timeline ? this.#shown.index : 0))
       this.#shown = { timeline, index, atMs: gateway.clock.monoMs() };
     return reply;
+  }
+
+  #isInDoubt(rule: PhaseRule): boolean {
+    return this.#isBehindShown(rule) || this.#peers.mayLackWrites;
   }
 
   #isBehindShown(rule: PhaseRule): boolean {

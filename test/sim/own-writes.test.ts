@@ -6,6 +6,7 @@ import { getService } from '../../src/state/catalog/catalog.ts';
 import type { SimGateway } from './lib/gateway.ts';
 import { lose } from './lib/lose.ts';
 import { cutOff, loseEntries, play, prefix, type Scene } from './lib/scene.ts';
+import type { HttpAnswer } from './lib/sim-http.ts';
 
 // In `local-reads`, a client behind a load balancer writes at one server of a group and reads at another.
 
@@ -20,16 +21,22 @@ const reads: [string, Request][] = [
   ['a list with keys in other phases', ['GET', '/v1/kv/?recurse']],
 ];
 
-async function send(
+async function respond(
   { fleet, pass }: Scene,
   at: SimGateway,
   ...[method, path, body]: Request
-): Promise<string> {
-  const texts: string[] = [];
-  must(fleet.migration.process(at)).request(method, path, body, ({ text }) => texts.push(text));
-  for (let ms = 0; texts.length === 0 && ms < 120_000; ms += 5) await pass(5);
-  return must(texts[0]);
+): Promise<HttpAnswer> {
+  const responses: HttpAnswer[] = [];
+  must(fleet.migration.process(at)).request(method, path, body, (response) => responses.push(response));
+  for (let ms = 0; responses.length === 0 && ms < 120_000; ms += 5) await pass(5);
+  return must(responses[0]);
 }
+
+async function send(scene: Scene, at: SimGateway, ...request: Request): Promise<string> {
+  return (await respond(scene, at, ...request)).text;
+}
+
+const indexOf = ({ headers }: HttpAnswer): string => must(headers['x-consul-index']);
 
 const nodeUrl = '/v1/catalog/node/own';
 
@@ -165,6 +172,43 @@ test("a server that has long been cut off from its group shows the client's own 
   });
 });
 
+describe('a blocking query at a server that is cut off from its group', () => {
+  /** A client has read "old" at that server, which has then got "seen" and missed "new". */
+  function afterMissedWrite(script: (scene: Scene, ownIndex: string) => Promise<void>): Promise<unknown> {
+    return withCatalog(async (scene) => {
+      const { fleet, owner, other } = scene;
+      const ownIndex = indexOf(await respond(scene, other, 'GET', nodeUrl));
+      await register(scene, owner, 'seen');
+      cutOff(fleet, other);
+      await register(scene, owner, 'new');
+      await script(scene, ownIndex);
+    });
+  }
+
+  test.each(['Consul', 'that server'])(
+    'shows an acknowledged registration, if it returns at once with an older index of %s',
+    async (source) => {
+      await afterMissedWrite(async (scene, ownIndex) => {
+        const index = source === 'Consul' ? '1' : ownIndex;
+        expect(await send(scene, scene.other, 'GET', `${nodeUrl}?index=${index}`)).toContain('"new"');
+      });
+    },
+  );
+
+  test('waits with the index that it was given, so a watch does not ask in a loop', async () => {
+    await afterMissedWrite(async (scene, ownIndex) => {
+      const endMs = scene.fleet.nowMs + 3000;
+      let [index, requests] = [ownIndex, 0];
+      for (; scene.fleet.nowMs < endMs; requests++) {
+        const response = await respond(scene, scene.other, 'GET', `${nodeUrl}?index=${index}&wait=2s`);
+        expect(response.text).toContain('"new"');
+        index = indexOf(response);
+      }
+      expect(requests).toBeLessThan(5);
+    });
+  });
+});
+
 test('a server whose replies take 600 ms makes no read of the catalog go to Consul', async () => {
   await withCatalog(async (scene) => {
     const { fleet, other, pass } = scene;
@@ -180,14 +224,14 @@ test('a server whose replies take 600 ms makes no read of the catalog go to Cons
 });
 
 describe('when another server dies', () => {
-  test('default reads of the catalog are checked at Consul until that server counts as failed, but no stale read or blocking query', async () => {
+  test('default reads of the catalog are checked at Consul until that server counts as failed, but no stale read', async () => {
     await withCatalog(async (scene) => {
       const { fleet, other, pass } = scene;
       expect(await forwarded(scene, other, '')).toBe(0);
       must(fleet.gateways[1]).crash('killed');
       await pass(1500);
-      expect(await forwarded(scene, other, '')).toBe(1);
-      expect(await forwarded(scene, other, '&stale', '&index=1')).toBe(0);
+      expect(await forwarded(scene, other, '', '&index=1')).toBe(2);
+      expect(await forwarded(scene, other, '&stale', '&stale&index=1')).toBe(0);
       await pass(30_000);
       expect(await forwarded(scene, other, '')).toBe(0);
     });
