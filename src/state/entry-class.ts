@@ -8,6 +8,7 @@ const ofSessions: ReadonlySet<number> = new Set([
   Kind.kv,
   Kind.groupLockDelay,
   Kind.groupLockIntent,
+  Kind.lostLock,
 ]);
 
 /** Log entries wait only behind those of their own class, on a link and at the receiver. That of ordinary keys has no name. */

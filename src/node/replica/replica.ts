@@ -20,6 +20,7 @@ import type { Steps } from '../../kernel/steps.ts';
 import type { Cursor, Dot, MergeResult, OriginLog, Page, ReplicatedLog } from '../../replication/log.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
 import { putGroup, type GroupValue } from '../../state/groups.ts';
+import type { Lock } from '../../state/sessions/intents.ts';
 import { Kind } from '../../state/kinds.ts';
 import { ManyKeys } from '../../state/kv/many-keys.ts';
 import { sourceIndexOf } from '../../state/migration/source-index.ts';
@@ -187,6 +188,11 @@ export class Replica implements ReplicatedLog {
     return marked;
   }
 
+  /** See `Merging.earlyReleases`. */
+  takeEarlyReleases(): readonly Lock[] {
+    return this.#merging.earlyReleases.splice(0);
+  }
+
   /** Runs any writes of this gateway under one stamp. */
   write(now: Instant, work: (scope: WriteScope, writer: Writer) => void): void {
     const scope = this.#core.scope(now);
@@ -319,6 +325,13 @@ export class Replica implements ReplicatedLog {
   /** Id of the gateway or group whose row it is. */
   writerOf(row: Row): string | undefined {
     return this.#core.writerOf(row);
+  }
+
+  /** Whether a write of `key` would be a conflict, if it had the term and the log entry of this row. */
+  isBeyondFence(row: Row, key: string): boolean {
+    const origin = this.#core.origins.ofRow(row);
+    const writer = origin && { origin: origin.id, seq: row.seq, nodeId: origin.nodeId };
+    return writer !== undefined && this.#core.zones.judge(Kind.kv, key, row.term, writer).kind === 'over';
   }
 
   /** The log that a row came from, by its `Row.origin`. */

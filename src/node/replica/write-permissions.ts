@@ -17,7 +17,8 @@ export function permissionsOf(writer: Writer): WritePermissions {
       if (kind === Kind.kv) return zones.ofKey(key)?.value.term ?? 1;
       if (kind === Kind.migration || kind === Kind.preparedQuery)
         return zones.ofRegister(kind, key)?.value.term ?? 1;
-      if (deletionsWin(kind) || kind === Kind.session) return stored?.term ?? creatorTerm;
+      if (deletionsWin(kind) || kind === Kind.session || kind === Kind.lostLock)
+        return stored?.term ?? creatorTerm;
       if (!isCatalog(kind)) return creatorTerm;
       // Only this term is above a gateway's writes about its own node. It is also needed when another gateway removes that node.
       if (stored?.term === ownNodeTerm || writer.isOwnNode(key)) return ownNodeTerm;

@@ -1,39 +1,130 @@
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, test } from '@jest/globals';
+import { Kind } from '../../../src/state/kinds.ts';
 import { getKv } from '../../../src/state/kv/kv.ts';
+import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { put, register } from '../../node/machine.ts';
-import { creating, eu, ThreeRegions, us } from '../lib/three-regions.ts';
+import type { SimGateway } from '../lib/gateway.ts';
+import { ap, creating, eu, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
 
-// A single gateway in us keeps a session that holds a lock in eu. It is down for a minute, so eu gives the lock to a rival.
+// A session in us holds a lock in eu. Its gateway or group is away for a minute, so eu gives the lock to a rival.
 
 const [holder, rival] = ['00000000-0000-4000-8000-000000000001', '00000000-0000-4000-8000-000000000002'];
+const key = 'eu/leader';
+const acquire = (session: string, name = key) => put(name, '', { kind: 'acquire', session });
 let world: ThreeRegions;
-let renewal: unknown;
+afterEach(() => world.close());
 
-beforeAll(async () => {
-  world = await ThreeRegions.start([true, false, false]);
+async function holding(hasGroup: readonly boolean[], ttl = '10s'): Promise<void> {
+  world = await ThreeRegions.start(hasGroup);
   const { quiet } = world;
-  const [owner, keeper] = [world.actor(eu), world.actor(us)];
-  const acquire = (session: string) => put('leader', '', { kind: 'acquire', session });
-  await quiet.do(owner, register('n1'));
+  await world.delegate('eu/', eu);
+  await quiet.do(world.actor(eu), register('n1'));
   await quiet.pass(1000);
-  await quiet.do(keeper, creating(holder, 'n1'));
-  await quiet.do(keeper, acquire(holder));
-  if (getKv(owner.store, 'leader')?.ix !== holder) throw new Error('the holder did not get the lock');
-  keeper.crash('killed');
+  await quiet.do(world.actor(us), creating(holder, 'n1', { ttl }));
+  await quiet.do(world.actor(us), acquire(holder));
+  await quiet.pass(1000);
+  expect(holders()).toEqual([holder]);
+}
+
+/** Kills the session's gateway, or all servers of its group. Returns a function that starts them again. */
+function killKeepers(): () => void {
+  const keepers = world.owners[us] === world.actor(us).nodeId ? [world.actor(us)] : world.of(us);
+  for (const each of keepers) each.crash('killed');
+  return () => {
+    for (const each of keepers) world.restart(each);
+  };
+}
+
+async function rivalTakesLock(): Promise<void> {
+  await world.quiet.pass(60_000);
+  await world.quiet.do(world.actor(eu), creating(rival, 'n1', { ttl: '' }));
+  expect(await world.quiet.do(world.actor(eu), acquire(rival))).toMatchObject({ applied: true });
+}
+
+function everywhere<T>(read: (gateway: SimGateway) => T): T[] {
+  return [...new Set(world.quiet.fleet.up.map(read))];
+}
+
+const holders = (name = key) => everywhere(({ store }) => getKv(store, name)?.ix);
+const exists = () => everywhere(({ store }) => getSession(store, holder) !== undefined);
+const records = () => everywhere(({ store }) => [...store.live(Kind.lostLock)].length);
+
+/** Renews the session at each gateway of us, ten times a second. */
+async function renewalsFor(ms: number): Promise<unknown[]> {
+  const results: unknown[] = [];
+  for (const endMs = world.quiet.fleet.nowMs + ms; world.quiet.fleet.nowMs < endMs;) {
+    for (const at of world.of(us)) void world.renewing(at, holder).then((result) => results.push(result));
+    await world.quiet.pass(100);
+  }
+  return results;
+}
+
+describe.each([
+  ['a gateway', 'a gateway', [false, false, false]],
+  ['a gateway', 'a group', [true, false, false]],
+  ['a group', 'a gateway', [false, true, true]],
+  ['a group', 'a group', [true, true, true]],
+])('a session of %s whose lock %s has given to a rival', (_keeper, _owner, hasGroup) => {
+  test.each(['10s', ''])('is never renewed again, and ends: TTL %j', async (ttl) => {
+    await holding(hasGroup, ttl);
+    const restart = killKeepers();
+    await rivalTakesLock();
+    restart();
+    const results = await renewalsFor(15_000);
+    expect(results).not.toContain(true);
+    expect(results.at(-1)).toBe(false);
+    expect([holders(), exists(), records()]).toEqual([[rival], [false], [0]]);
+  });
+
+  test("is not renewed if the rival's write overtakes the record of the loss", async () => {
+    await holding(hasGroup);
+    const keepers = world.of(us);
+    const restart = killKeepers();
+    const deliver = withhold(keepers, `"kind":${Kind.lostLock},"key"`);
+    await rivalTakesLock();
+    restart();
+    await world.quiet.pass(3000);
+    await world.quiet.do(world.actor(eu), put(key, 'later', { kind: 'acquire', session: rival }));
+    const results = await renewalsFor(12_000);
+    expect([holders(), exists()]).toEqual([[rival], [true]]);
+    deliver();
+    expect([...results, ...(await renewalsFor(15_000))]).not.toContain(true);
+    expect([exists(), records()]).toEqual([[false], [0]]);
+  });
+});
+
+test('a session that has lost one lock gives up its locks in other zones', async () => {
+  await holding([true, true, true]);
+  await world.quiet.do(world.actor(us), acquire(holder, 'us/leader'));
+  const restart = killKeepers();
+  await rivalTakesLock();
+  restart();
+  await world.quiet.pass(10_000);
+  expect([holders('us/leader'), exists()]).toEqual([[null], [false]]);
+});
+
+test('a session that has released its lock itself is renewed after a long absence of its group', async () => {
+  await holding([true, true, true]);
+  const restart = killKeepers();
+  await world.quiet.do(world.actor(eu), put(key, '', { kind: 'release', session: holder }));
+  await rivalTakesLock();
+  restart();
+  expect((await renewalsFor(15_000)).at(-1)).toBe(true);
+});
+
+test('a session stays if an owner frees its lock after the zone was taken from that owner', async () => {
+  await holding([true, true, true], '');
+  const { quiet } = world;
+  const heal = world.cutOff(eu);
   await quiet.pass(60_000);
-  await quiet.do(owner, creating(rival, 'n1'));
-  await quiet.do(owner, acquire(rival));
-  world.restart(keeper);
-  await quiet.pass(8000);
-  renewal = await quiet.result(world.renewing(keeper, holder));
-});
-afterAll(() => world.close());
-
-test('a rival gets the lock of a session whose gateway has failed', () => {
-  expect(getKv(world.actor(eu).store, 'leader')?.ix).toBe(rival);
-});
-
-// A known fault: the restart gives the session its full TTL again, and nothing tells its gateway that the lock was taken from it.
-test.failing('the session that has lost its lock cannot be renewed', () => {
-  expect(renewal).not.toBe(true);
+  expect([...world.actor(eu).store.live(Kind.lostLock)]).toHaveLength(1);
+  const takeover = { kind: 'zone-takeover', prefix: 'eu/', reason: 'eu is lost' } as const;
+  expect(await quiet.do(world.actor(ap), takeover)).toMatchObject({ kind: 'zone' });
+  await quiet.pass(3000);
+  heal();
+  await quiet.pass(60_000);
+  expect([holders(), exists()]).toEqual([[holder], [true]]);
+  await quiet.do(world.actor(us), { kind: 'session-destroy', id: holder });
+  await quiet.pass(3000);
+  expect(records()).toEqual([0]);
 });
