@@ -1,6 +1,7 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { Kind } from '../../../src/state/kinds.ts';
 import { getKv } from '../../../src/state/kv/kv.ts';
+import { hasIntents } from '../../../src/state/sessions/intents.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { put, register } from '../../node/machine.ts';
 import type { SimGateway } from '../lib/gateway.ts';
@@ -49,6 +50,14 @@ const holders = (name = key) => everywhere(({ store }) => getKv(store, name)?.ix
 const exists = () => everywhere(({ store }) => getSession(store, holder) !== undefined);
 const records = () => everywhere(({ store }) => [...store.live(Kind.lostLock)].length);
 
+/** For about a minute, the intent of an acquisition would make renewals ask the lock's owner in any case. */
+async function untilIntentIsGone(): Promise<void> {
+  while (hasIntents(world.actor(us).store, holder)) {
+    expect(await world.quiet.result(world.renewing(world.actor(us), holder))).toBe(true);
+    await world.quiet.pass(5000);
+  }
+}
+
 /** Renews the session at each gateway of us, ten times a second. */
 async function renewalsFor(ms: number): Promise<unknown[]> {
   const results: unknown[] = [];
@@ -78,6 +87,7 @@ describe.each([
 
   test("is not renewed if the rival's write overtakes the record of the loss", async () => {
     await holding(hasGroup);
+    await untilIntentIsGone();
     const keepers = world.of(us);
     const restart = killKeepers();
     const deliver = withhold(keepers, `"kind":${Kind.lostLock},"key"`);
