@@ -22,7 +22,7 @@ export interface ConsistentRead extends StepCheck {
 }
 
 /** A check takes longer while Consul changes its leader, and the first responses of a new leader can be stale. */
-export const checkMsMax = 500;
+const checkMsMax = 500;
 
 /** A new leader serves no consistent read too early, and a blocking query waits there for its index. */
 export function isRepeatable(asked: RoutedRequest): boolean {
@@ -35,13 +35,17 @@ export function showsState({ status }: { readonly status: number }): boolean {
 }
 
 /** During a write pause the term key proves nothing, because the cutover that raised it may still be aborted. */
-export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Promise<Reply | undefined> {
+export async function checkStep(
+  { pause, missedStep }: StepCheck,
+  clock: Pick<Clock, 'monoMs'>,
+): Promise<{ readonly refusal?: Reply; readonly wasSlow?: boolean }> {
+  const dueMs = clock.monoMs() + checkMsMax;
   let refusal: Reply | undefined;
   do {
     await pause();
     refusal = await missedStep();
   } while (pause() !== undefined);
-  return refusal;
+  return refusal === undefined ? { wasSlow: clock.monoMs() > dueMs } : { refusal };
 }
 
 /**
@@ -51,13 +55,11 @@ export async function missedStepAfterPause({ pause, missedStep }: StepCheck): Pr
 export function whileSourceDecides(passed: ProxiedRequest, read: ConsistentRead): ProxiedRequest {
   const checked = async (reply: ProxiedReply, isFirst = true): Promise<ProxiedReply> => {
     if (!showsState(reply)) return reply;
-    const dueMs = read.clock.monoMs() + checkMsMax;
-    const refusal = await missedStepAfterPause(read);
-    const isOld = isFirst && read.clock.monoMs() > dueMs;
+    const { refusal, wasSlow = false } = await checkStep(read, read.clock);
     const instead =
       read.here() ??
       (refusal && ownReply(refusal)) ??
-      (isOld ? read.again?.().then((newer) => checked(newer, false)) : undefined);
+      (isFirst && wasSlow ? read.again?.().then((newer) => checked(newer, false)) : undefined);
     if (instead === undefined) return reply;
     passed.cancel();
     if (reply.body instanceof Readable) reply.body.destroy();

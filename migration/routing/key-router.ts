@@ -40,9 +40,8 @@ import {
 } from './routed-request.ts';
 import { relayTxn } from './catalog-relay.ts';
 import {
-  checkMsMax,
+  checkStep,
   isRepeatable,
-  missedStepAfterPause,
   showsState,
   whileSourceDecides,
   type StepCheck,
@@ -423,11 +422,10 @@ export class KeyRouter {
     const end = this.#parts.underWay.begin(rules());
     const reply = await merged.list(asked, fresh, signal).finally(end);
     if (!showsState(reply)) return reply;
-    const dueMs = clock.monoMs() + checkMsMax;
-    const refusal = isStale(asked)
-      ? undefined
-      : await missedStepAfterPause(this.#stepCheck(asked, [request.rest], rules));
-    const isOld = terms() !== before || (mayRepeat && refusal === undefined && clock.monoMs() > dueMs);
+    const { refusal, wasSlow = false } = isStale(asked)
+      ? {}
+      : await checkStep(this.#stepCheck(asked, [request.rest], rules), clock);
+    const isOld = terms() !== before || (mayRepeat && wasSlow);
     const instead = isOld ? this.#checkedList(merged, asked, signal, false) : refusal;
     if (instead !== undefined) reply.stored?.release();
     return instead ?? reply;
