@@ -280,11 +280,15 @@ export class Responder {
     afterWait: AfterWait,
     fresh?: Fresh,
   ): void {
+    let hasEnded = false;
     onHalfClose(exchange, () => {
-      if (!exchange.res.headersSent)
+      if (!hasEnded && !exchange.res.headersSent)
         afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }), 'expired');
     });
-    this.#sender.send(exchange, read, options, fresh, afterWait);
+    this.#sender.send(exchange, read, options, fresh, (answer, end) => {
+      hasEnded = true;
+      afterWait(answer, end);
+    });
   }
 
   /** Ends an endless response once its token has lost the permission or is gone. */
