@@ -117,7 +117,7 @@ class Fleet {
       },
       firstId: 1,
       fetch: () => {},
-      ageMs: () => undefined,
+      provedMs: () => -Infinity,
       isComplete: () => true,
       isStarting: () => false,
       decide: (command) => gateway.do(command),

@@ -4,11 +4,10 @@ import { lockOfIntent } from '../../state/sessions/intents.ts';
 import { getSession } from '../../state/sessions/sessions.ts';
 import { topic } from '../../state/topics.ts';
 import type { WriteScope } from '../../state/write-scope.ts';
-import type { Zones } from '../../state/zones/zones.ts';
 import type { Replica } from '../replica/replica.ts';
 import { intentMs, sweepEveryMs, type LockIntentsOptions } from './lock-intents.ts';
 
-type Options = Pick<LockIntentsOptions, 'ownerWaitMs' | 'ageMs'>;
+type Options = Pick<LockIntentsOptions, 'ownerWaitMs' | 'provedMs'>;
 
 /** Removes the replicated intents of one writer's sessions. Each gets its whole time from when it is first seen here (rule T3). */
 export class GroupIntents {
@@ -21,8 +20,8 @@ export class GroupIntents {
   }
 
   /** Deletes the intents whose outcome this replica has. Returns the milliseconds until the next look. */
-  sweep(scope: WriteScope, zones: Zones, now: Instant): number {
-    const { ageMs, ownerWaitMs } = this.#options;
+  sweep(scope: WriteScope, now: Instant): number {
+    const { provedMs, ownerWaitMs } = this.#options;
     const before = this.#seen;
     this.#seen = new Map();
     for (const row of [...scope.view.live(Kind.groupLockIntent)]) {
@@ -30,9 +29,7 @@ export class GroupIntents {
       if (!scope.isOwn(getSession(scope.view, lockOfIntent(row).session) ?? row)) continue;
       const known = before.get(row.key);
       const seen = known?.stamp === row.stamp ? known : { stamp: row.stamp, seenMs: scope.monoMs };
-      const ownerId = zones.ofKey(lockOfIntent(row).key)?.value.ownerId ?? '';
-      const provedMs = now.monoMs - (ageMs(ownerId, now) ?? Infinity);
-      if (provedMs > seen.seenMs + intentMs(ownerWaitMs)) scope.deleteStored(row);
+      if (provedMs(lockOfIntent(row).key, now) > seen.seenMs + intentMs(ownerWaitMs)) scope.deleteStored(row);
       else this.#seen.set(row.key, seen);
     }
     return this.#seen.size === 0 ? Infinity : sweepEveryMs;
@@ -65,8 +62,8 @@ export class InheritedIntents {
   /** Writes to the log, so it must not be called before the startup check is over. */
   tick(now: Instant): void {
     if (now.monoMs < this.nextMs) return;
-    this.#replica.write(now, (scope, { zones }) => {
-      this.nextMs = now.monoMs + this.#intents.sweep(scope, zones, now);
+    this.#replica.write(now, (scope) => {
+      this.nextMs = now.monoMs + this.#intents.sweep(scope, now);
     });
   }
 }

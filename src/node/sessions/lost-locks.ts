@@ -18,7 +18,7 @@ const sessionTopic = topic.session('');
  *     A      logs that s has lost k, and frees k (`LostSessions`). A rival takes it.
  *     B      returns, and gives s its full TTL again. It asks A at each renewal, and so gets A's record.
  *     B      refuses the renewal, and destroys s.
- *     A      deletes its record.
+ *     A      deletes the record, or the zone's next owner does.
  *
  * A does not destroy the session itself, since it may have lost the zone in a takeover that it has not heard of. Its release is
  * then a conflict, and its record does not count.
@@ -55,7 +55,7 @@ export class LostLocks {
         this.nextMs = now.monoMs;
   }
 
-  /** Writes to the log, so it must not be called before the startup check is over. */
+  /** Writes to the log, so it must not be called before the startup check is over. An incomplete replica may lack a takeover. */
   tick(now: Instant): void {
     if (now.monoMs < this.nextMs) return;
     this.nextMs = Infinity;
@@ -78,8 +78,10 @@ export class LostLocks {
   #settle(scope: WriteScope): void {
     let left = writesAtOnce;
     for (const row of [...scope.view.live(Kind.lostLock)]) {
-      const session = scope.view.get(Kind.session, lockOfIntent(row).session);
-      if (session?.value === null && scope.isOwn(row)) scope.deleteStored(row);
+      const { session: id, key: prefix } = lockOfIntent(row);
+      const session = scope.view.get(Kind.session, id);
+      if (session?.value === null && (scope.isOwn(row) || scope.mayWrite(Kind.kv, prefix)))
+        scope.deleteStored(row);
       else if (session?.value && scope.isOwn(session) && this.has(session.key))
         destroySession(scope, session.key);
       else continue;

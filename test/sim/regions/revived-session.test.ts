@@ -113,6 +113,43 @@ test('a session that has lost one lock gives up its locks in other zones', async
   expect([holders('us/leader'), exists()]).toEqual([[null], [false]]);
 });
 
+test.each([
+  ['a third region', ap],
+  ["the session's region", us],
+])(
+  'a session is not renewed if the zone has moved to %s, and the record of the loss is late',
+  async (_, region) => {
+    await holding([true, true, true]);
+    await untilIntentIsGone();
+    const keepers = world.of(us);
+    const restart = killKeepers();
+    const deliver = withhold(keepers, `"kind":${Kind.lostLock},"key"`);
+    await rivalTakesLock();
+    restart();
+    await world.quiet.pass(3000);
+    await world.delegate('eu/', region);
+    void world.quiet.send(world.actor(ap), put(key, 'later', { kind: 'acquire', session: rival }));
+    const results = await renewalsFor(15_000);
+    deliver();
+    expect([...results, ...(await renewalsFor(15_000))]).not.toContain(true);
+    expect([holders(), exists(), records()]).toEqual([[rival], [false], [0]]);
+  },
+);
+
+test("a session that has released its lock while the owner's log lagged is renewed through a cut", async () => {
+  await holding([true, true, true]);
+  await untilIntentIsGone();
+  const { quiet } = world;
+  withhold(world.of(us), 'eu/backlog');
+  await quiet.do(world.actor(eu), put('eu/backlog', ''));
+  await quiet.do(world.actor(eu), put(key, '', { kind: 'release', session: holder }));
+  await quiet.pass(3000);
+  expect(holders()).toEqual([null]);
+  expect(getKv(world.actor(us).store, 'eu/backlog')).toBeUndefined();
+  world.cutOff(eu);
+  expect(new Set(await renewalsFor(5000))).toEqual(new Set([true]));
+});
+
 test('a session that has released its lock itself is renewed after a long absence of its group', async () => {
   await holding([true, true, true]);
   const restart = killKeepers();
