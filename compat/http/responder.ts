@@ -281,14 +281,16 @@ export class Responder {
     fresh?: Fresh,
   ): void {
     let hasEnded = false;
-    onHalfClose(exchange, () => {
-      if (!hasEnded && !exchange.res.headersSent)
-        afterWait(() => this.#sender.send(exchange, read, { ...options, index: 0 }), 'expired');
-    });
-    this.#sender.send(exchange, read, options, fresh, (answer, end) => {
+    const endOnce: AfterWait = (answer, end) => {
+      if (hasEnded) return;
       hasEnded = true;
       afterWait(answer, end);
+    };
+    onHalfClose(exchange, () => {
+      if (!exchange.res.headersSent)
+        endOnce(() => this.#sender.send(exchange, read, { ...options, index: 0 }), 'expired');
     });
+    this.#sender.send(exchange, read, options, fresh, endOnce);
   }
 
   /** Ends an endless response once its token has lost the permission or is gone. */
