@@ -118,6 +118,7 @@ class Fleet {
       firstId: 1,
       fetch: () => {},
       provedMs: () => -Infinity,
+      isFreeing: () => false,
       isComplete: () => true,
       isStarting: () => false,
       decide: (command) => gateway.do(command),

@@ -20,7 +20,6 @@ import type { Steps } from '../../kernel/steps.ts';
 import type { Cursor, Dot, MergeResult, OriginLog, Page, ReplicatedLog } from '../../replication/log.ts';
 import type { Command, CommandOutcome } from '../../state/command.ts';
 import { putGroup, type GroupValue } from '../../state/groups.ts';
-import type { Lock } from '../../state/sessions/intents.ts';
 import { Kind } from '../../state/kinds.ts';
 import { ManyKeys } from '../../state/kv/many-keys.ts';
 import { sourceIndexOf } from '../../state/migration/source-index.ts';
@@ -32,7 +31,7 @@ import { keysOfSeveralEntries } from './large-commands.ts';
 import type { MarkedKeys } from '../../state/kv/entry-marks.ts';
 import { GroupWriter } from '../groups/group-writer.ts';
 import type { MergeCounts } from './set-aside-records.ts';
-import { Merging } from './merging.ts';
+import { Merging, type EarlyRelease } from './merging.ts';
 import { ownershipRefusal } from './ownership.ts';
 import { readEntries, readPage } from './log-reader.ts';
 import { noteRepaired } from '../startup/damage.ts';
@@ -188,8 +187,8 @@ export class Replica implements ReplicatedLog {
     return marked;
   }
 
-  /** See `Merging.earlyReleases`. */
-  takeEarlyReleases(): readonly Lock[] {
+  /** Those that were merged since the last call. */
+  takeEarlyReleases(): readonly EarlyRelease[] {
     return this.#merging.earlyReleases.splice(0);
   }
 

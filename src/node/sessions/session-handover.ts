@@ -9,6 +9,7 @@ import type { WriteScope } from '../../state/write-scope.ts';
 import { zoneOfKey } from '../../state/zones/zones.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { Replica } from '../replica/replica.ts';
+import { hasLostLock } from './lost-locks.ts';
 import { nameNextOwner } from './next-owner.ts';
 
 const sessionsAtOnce = 128;
@@ -68,7 +69,7 @@ export class SessionHandover {
       // A session with an open intent stays. The group would renew it without asking the owner of a lock that only this gateway
       // knows of.
       const isOwn = row !== undefined && replica.isOwnRow(row);
-      if (isOwn && hasIntents(replica.view, id)) continue;
+      if (isOwn && (hasIntents(replica.view, id) || hasLostLock(replica, id))) continue;
       this.#open.delete(id);
       if (!isOwn) continue;
       const { paired, ttlStoppedBy } = sessionValue(row);

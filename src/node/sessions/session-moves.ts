@@ -16,6 +16,7 @@ import type { Member } from '../../swim/member.ts';
 import type { Groups } from '../groups/groups.ts';
 import type { Replica } from '../replica/replica.ts';
 import type { Confirmation } from '../requests/confirmation.ts';
+import { hasLostLock } from './lost-locks.ts';
 import { nameNextOwner } from './next-owner.ts';
 
 export interface SessionMovesOptions {
@@ -208,7 +209,7 @@ export class SessionMoves {
   /** The owner of the session's locks (M1). Without locks it is the region's group, or else the host's gateway. */
   #nextOwner({ key: id }: Row, { gatewayId, region }: Home): string | undefined {
     const { replica, groups } = this.#options;
-    if (hasIntents(replica.view, id)) return undefined;
+    if (hasIntents(replica.view, id) || hasLostLock(replica, id)) return undefined;
     const owners = possibleLocks(replica.view, id).map((key) => zoneOfKey(replica.zones, key)?.ownerId ?? '');
     const group = [...replica.groups.values()].find((each) => each.region === region && !each.heirId);
     const [to = group?.id ?? gatewayId, ...others] = new Set(owners);

@@ -1,10 +1,12 @@
 import { afterEach, describe, expect, test } from '@jest/globals';
+import { must } from '../../../src/kernel/assert.ts';
 import { Kind } from '../../../src/state/kinds.ts';
 import { getKv } from '../../../src/state/kv/kv.ts';
 import { hasIntents } from '../../../src/state/sessions/intents.ts';
 import { getSession } from '../../../src/state/sessions/sessions.ts';
 import { put, register } from '../../node/machine.ts';
 import type { SimGateway } from '../lib/gateway.ts';
+import { lose } from '../lib/lose.ts';
 import { ap, creating, eu, ThreeRegions, us, withhold } from '../lib/three-regions.ts';
 
 // A session in us holds a lock in eu. Its gateway or group is away for a minute, so eu gives the lock to a rival.
@@ -150,6 +152,56 @@ test("a session that has released its lock while the owner's log lagged is renew
   expect(new Set(await renewalsFor(5000))).toEqual(new Set([true]));
 });
 
+test('a session is not renewed while a group is still agreeing to free its lock', async () => {
+  await holding([true, false, false]);
+  const { quiet } = world;
+  const [owner, keeper] = [world.actor(eu), world.actor(us)];
+  const restart = killKeepers();
+  await quiet.until(() => !owner.process.machine.isReachable(keeper.nodeId), 30_000);
+  await quiet.pass(29_800);
+  const endMs = quiet.fleet.nowMs + 3000;
+  lose(world.of(eu), ({ body }) => quiet.fleet.nowMs < endMs && body.kind === 'offer' && body.slot !== null);
+  await quiet.pass(400);
+  expect(holders()).toEqual([holder]);
+  restart();
+  expect(await renewalsFor(15_000)).not.toContain(true);
+  expect([holders(), exists()]).toEqual([[null], [false]]);
+});
+
+test('a session with more locks than fit into a batch ends, and leaves no record', async () => {
+  await holding([true, true, true], '');
+  const { quiet } = world;
+  const keys = Array.from({ length: 600 }, (_, i) => `eu/more/${i}`);
+  await quiet.result(Promise.all(keys.map((each) => quiet.send(world.actor(eu), acquire(holder, each)))));
+  const restart = killKeepers();
+  await rivalTakesLock();
+  expect(records()).toEqual([601]);
+  restart();
+  await quiet.pass(15_000);
+  expect([...new Set(keys.flatMap((each) => holders(each))), exists(), records()]).toEqual([
+    null,
+    [false],
+    [0],
+  ]);
+});
+
+test('a release that came early needs its owner no more once the log before it has come from a neighbour', async () => {
+  await holding([true, true, true]);
+  await untilIntentIsGone();
+  const { quiet } = world;
+  const standby = must(world.of(us).find((each) => each !== world.actor(us)));
+  quiet.fleet.network.cut((a, b) => a === standby && b.region === eu);
+  const deliver = withhold([standby], 'eu/backlog');
+  await quiet.do(world.actor(eu), put('eu/backlog', ''));
+  await quiet.do(world.actor(eu), put(key, '', { kind: 'release', session: holder }));
+  await quiet.until(() => hasIntents(standby.store, holder), 3000);
+  await quiet.until(() => getKv(world.actor(us).store, 'eu/backlog') !== undefined, 10_000);
+  world.cutOff(eu);
+  deliver();
+  await renewalsFor(10_000);
+  expect([exists(), hasIntents(standby.store, holder)]).toEqual([[true], false]);
+});
+
 test('a session that has released its lock itself is renewed after a long absence of its group', async () => {
   await holding([true, true, true]);
   const restart = killKeepers();
@@ -159,19 +211,22 @@ test('a session that has released its lock itself is renewed after a long absenc
   expect((await renewalsFor(15_000)).at(-1)).toBe(true);
 });
 
-test('a session stays if an owner frees its lock after the zone was taken from that owner', async () => {
-  await holding([true, true, true], '');
-  const { quiet } = world;
-  const heal = world.cutOff(eu);
-  await quiet.pass(60_000);
-  expect([...world.actor(eu).store.live(Kind.lostLock)]).toHaveLength(1);
-  const takeover = { kind: 'zone-takeover', prefix: 'eu/', reason: 'eu is lost' } as const;
-  expect(await quiet.do(world.actor(ap), takeover)).toMatchObject({ kind: 'zone' });
-  await quiet.pass(3000);
-  heal();
-  await quiet.pass(60_000);
-  expect([holders(), exists()]).toEqual([[holder], [true]]);
-  await quiet.do(world.actor(us), { kind: 'session-destroy', id: holder });
-  await quiet.pass(3000);
-  expect(records()).toEqual([0]);
-});
+test.each(['eu/', 'eu/lead'])(
+  'a session stays if an owner frees its lock after %s was taken from that owner',
+  async (prefix) => {
+    await holding([true, true, true], '');
+    const { quiet } = world;
+    const heal = world.cutOff(eu);
+    await quiet.pass(60_000);
+    expect([...world.actor(eu).store.live(Kind.lostLock)]).toHaveLength(1);
+    const takeover = { kind: 'zone-takeover', prefix, reason: 'eu is lost' } as const;
+    expect(await quiet.do(world.actor(ap), takeover)).toMatchObject({ kind: 'zone' });
+    await quiet.pass(3000);
+    heal();
+    await quiet.pass(60_000);
+    expect([holders(), exists()]).toEqual([[holder], [true]]);
+    await quiet.do(world.actor(us), { kind: 'session-destroy', id: holder });
+    await quiet.pass(3000);
+    expect(records()).toEqual([0]);
+  },
+);
