@@ -370,7 +370,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'handover: a session goes to the group with an open intent',
     'src/node/sessions/session-handover.ts',
-    'if (isOwn && hasIntents(replica.view, id)) continue;',
+    'hasIntents(replica.view, id) || ',
     '',
     handover('outcome is known'),
   ),
@@ -398,7 +398,7 @@ export const groupFaults: readonly PlantedFault[] = [
   fault(
     'moves: a session moves with an open intent',
     'src/node/sessions/session-moves.ts',
-    'if (hasIntents(replica.view, id)) return undefined;',
+    'hasIntents(replica.view, id) || ',
     '',
     moving('acquisition may be open'),
   ),

@@ -30,7 +30,8 @@ const lookEveryMs = 250;
  */
 export class EarlyReleases {
   readonly #options: EarlyReleasesOptions;
-  readonly #open = new Set<Open>();
+  /** The latest release of each lock, by session and key. */
+  readonly #open = new Map<string, Open>();
   /** A reply may come during a flush, when nothing can be written. */
   readonly #confirmed: Open[] = [];
   #lookMs = 0;
@@ -39,13 +40,13 @@ export class EarlyReleases {
     this.#options = options;
   }
 
-  /** To be called after each batch. */
+  /** To be called after each batch, and before a session can be given away. */
   check(now: Instant): void {
     for (const release of this.#options.replica.takeEarlyReleases()) this.#add(release, now);
     for (const each of this.#confirmed.splice(0)) this.#close(each, now);
     if (now.monoMs < this.#lookMs) return;
     this.#lookMs = now.monoMs + lookEveryMs;
-    for (const each of this.#open)
+    for (const each of this.#open.values())
       if (this.#isSettled(each) || this.#options.provedMs(each.key, now) > each.sinceMs)
         this.#close(each, now);
   }
@@ -55,7 +56,9 @@ export class EarlyReleases {
     const renewerId = renewerOf(replica, release);
     if (renewerId === undefined || this.#isSettled(release)) return;
     const open = { ...release, sinceMs: now.monoMs, close: intents.openFor([release], now) };
-    this.#open.add(open);
+    const earlier = this.#open.get(nameOf(open));
+    if (earlier !== undefined) this.#close(earlier, now);
+    this.#open.set(nameOf(open), open);
     if (renewerId === replica.nodeId || groups.hasSeat(renewerId))
       confirm(release, now, () => this.#confirmed.push(open));
   }
@@ -73,6 +76,12 @@ export class EarlyReleases {
   }
 
   #close(open: Open, now: Instant): void {
-    if (this.#open.delete(open)) open.close(true, now);
+    if (this.#open.get(nameOf(open)) !== open) return;
+    this.#open.delete(nameOf(open));
+    open.close(true, now);
   }
+}
+
+function nameOf({ session, key }: EarlyRelease): string {
+  return session + key;
 }
