@@ -239,7 +239,21 @@ describe('locks of a session of another gateway', () => {
       passS(14);
       expect(acquire(a, 'k')).toMatchObject(denied);
       passS(2);
-      expect(acquire(a, 'k')).toMatchObject(granted);
+      a.do({ kind: 'session-create', session: sessionOf(a, { id: other }) });
+      expect(acquire(a, 'k', other)).toMatchObject(granted);
+    },
+  );
+
+  test.each(['release', 'delete'] as const)(
+    'that were taken from a session are not granted to it again, before its gateway has ended it: behavior %s',
+    (behavior) => {
+      const [a, b] = fleet({ behavior, lockDelayNs: 0 });
+      acquire(a, 'k');
+      const lost = new LostSessions(a.replica, sessionTtlMs);
+      lost.memberChanged({ ...memberOf(b), state: 'left' }, false, a.now);
+      a.transact(() => lost.tick(a.now));
+      expect(a.store.get(Kind.session, session)?.value).not.toBeNull();
+      expect(acquire(a, 'k')).toMatchObject({ kind: 'refused', message: `invalid session "${session}"` });
     },
   );
 

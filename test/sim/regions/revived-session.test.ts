@@ -225,6 +225,10 @@ test.each(['eu/', 'eu/lead'])(
     heal();
     await quiet.pass(60_000);
     expect([holders(), exists()]).toEqual([[holder], [true]]);
+    for (const kind of ['acquire', 'release', 'acquire'] as const)
+      expect(await quiet.do(world.actor(us), put(key, kind, { kind, session: holder }))).toMatchObject({
+        applied: true,
+      });
     await quiet.do(world.actor(us), { kind: 'session-destroy', id: holder });
     await quiet.pass(3000);
     expect(records()).toEqual([0]);
