@@ -30,13 +30,14 @@ export class FoundWrites {
   readonly #recentMs: number;
   readonly #windowMs: number;
   readonly #shared: SharedValue<readonly BypassFindings[]>;
-  /** Replication asks for the findings whenever it reads a part, so they are decoded and sorted once for each change. */
+  /** Replication asks for the findings whenever it reads a part, so they are decoded once for each change. */
   #decoded: { readonly index: number; readonly all: readonly BypassFindings[] } | undefined;
+  /** Old writes are forgotten once a second, since a busy writer's would otherwise expire between any two calls. */
   #sorted:
     | {
         readonly of: readonly BypassFindings[];
         readonly writes: readonly BypassWrite[];
-        readonly untilMs: number;
+        readonly second: number;
       }
     | undefined;
 
@@ -63,17 +64,13 @@ export class FoundWrites {
 
   /** What any gateway has found in the last time, the oldest first. */
   found(): readonly BypassWrite[] {
-    const [all, nowMs] = [this.#all(), this.#gateway.clock.fleetMs()];
-    if (this.#sorted?.of === all && nowMs <= this.#sorted.untilMs) return this.#sorted.writes;
+    const [all, second] = [this.#all(), Math.floor(this.#gateway.clock.fleetMs() / 1000)];
+    if (this.#sorted?.of === all && this.#sorted.second === second) return this.#sorted.writes;
     const byName = new Map(
       all.flatMap(({ found }) => this.#recent(found).map((each) => [nameOf(each), each] as const)),
     );
     const writes = [...byName.values()].toSorted((a, b) => a.atMs - b.atMs);
-    // The next time at which one of them may be forgotten.
-    const untilMs = writes
-      .flatMap(({ atMs }) => [atMs + this.#recentMs, atMs + this.#windowMs])
-      .reduce((next, ms) => (ms >= nowMs ? Math.min(next, ms) : next), Infinity);
-    this.#sorted = { of: all, writes, untilMs };
+    this.#sorted = { of: all, writes, second };
     return writes;
   }
 
