@@ -50,11 +50,6 @@ export const defaultReplicationLimits: ReplicationLimits = {
   sourceLatencyMsMax: 1000,
 };
 
-/** Neighbours are joined up to this size, and a leaf that keeps changing is divided above it. */
-export function smallLeafBytes({ branchBytesMax }: ReplicationLimits): number {
-  return branchBytesMax / 4;
-}
-
 /** With a longer rest, a large service that changes all the time would turn the gates for lag red. */
 const restMsMax = 2000;
 

@@ -7,7 +7,6 @@ import { hasTrueName } from '../../consul/rules/key-rules.ts';
 import { localKeyNames } from '../../ports/local-keys.ts';
 import type { PartSet } from '../follow/part-set.ts';
 import { provenIndex, type Look, type LookOptions, type Part } from '../follow/part.ts';
-import { smallLeafBytes } from '../limits.ts';
 import { digestNames, LeafPart, type LeafHost } from './leaf-part.ts';
 import { leavesOf, namesAtConsul, namesBytes } from './leaf-planner.ts';
 import type { LeafTable } from './leaf-table.ts';
@@ -53,11 +52,6 @@ export class NameScan implements Part {
 
   get probeBytes(): number {
     return this.bytes;
-  }
-
-  /** Whether the list is so short that it is read within a tick after a change. */
-  get isFrequent(): boolean {
-    return this.bytes <= smallBytes;
   }
 
   get waitIndex(): number {
@@ -137,8 +131,8 @@ export class NameScan implements Part {
   /** Joins neighbours that have become small together. `names` includes the keys of other rules, which a leaf has to read too. */
   *#join(names: readonly string[]): Steps<void> {
     const { deps, rule, table } = this.#host;
-    const { limits } = deps;
-    for (const region of leavesOf({ prefix: rule.prefix, tree: true, names }, limits.leafNamesMax / 4)) {
+    const { leafNamesMax, branchBytesMax } = deps.limits;
+    for (const region of leavesOf({ prefix: rule.prefix, tree: true, names }, leafNamesMax / 4)) {
       yield;
       const leaves = table.below(region.prefix);
       const isRule = region.prefix === rule.prefix;
@@ -147,7 +141,7 @@ export class NameScan implements Part {
       const isKnown =
         leaves.every(({ fingerprint }) => fingerprint !== undefined) &&
         deps.phases.under(region.prefix).length === 1;
-      if (isKnown && leaves.reduce((sum, { bytes }) => sum + bytes, 0) <= smallLeafBytes(limits))
+      if (isKnown && leaves.reduce((sum, { bytes }) => sum + bytes, 0) <= branchBytesMax / 4)
         this.#host.replace(leaves, [new LeafPart(this.#host, region)]);
     }
   }
