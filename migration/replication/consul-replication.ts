@@ -218,7 +218,7 @@ class LiveConsulReplication implements ConsulReplication {
       lagMs,
       lagCause,
       healthLagMs: of === 'catalog' ? ageMs('health') : undefined,
-      auditAgeMs: ageMs('scan'),
+      auditAgeMs: finite(Math.max(parts.ageMs('scan'), replication.unreadAgeMs ?? 0)),
       parts: counts,
       throttledBy: [
         ...this.#throttledBy(),

@@ -16,6 +16,8 @@ export interface RuleReplication {
   /** `total`: undefined while Consul's entries are not counted. `bytes`: of the values of keys. */
   readonly size: { readonly items: number; readonly total: number | undefined; readonly bytes: number };
   readonly uncopied?: UncopiedKeys;
+  /** For how long the keys of new leaves may have been at Consul. A scan has found them, and they are not read yet. */
+  readonly unreadAgeMs?: number;
   /** Why the copy may differ from Consul although Consul responds. */
   readonly uncertainty: string | undefined;
   /** The part of that which stops a cutover, whatever gates are skipped. */

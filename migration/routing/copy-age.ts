@@ -43,8 +43,11 @@ export function serveCopyProofs(
   serve(gateway, calls.copyProof, () => {
     const rules = phases.rules.flatMap(({ of, prefix, phase }) => {
       const progress = isCompared(phase) ? replication.progress(of, prefix) : undefined;
-      if (progress === undefined || !Number.isFinite(progress.lagMs)) return [];
-      const { lagMs, breaker, uncopied, cause } = progress;
+      if (progress === undefined) return [];
+      const { auditAgeMs = Infinity, breaker, uncopied, cause } = progress;
+      // Only the scan finds a key under a new prefix.
+      const lagMs = Math.max(progress.lagMs, of === 'kv' ? auditAgeMs : 0);
+      if (!Number.isFinite(lagMs)) return [];
       const hasGaps = breaker !== undefined || (uncopied?.count ?? 0) > 0 || cause?.kind === 'uncopied';
       return { of, prefix, lagMs, hasGaps };
     });

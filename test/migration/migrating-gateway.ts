@@ -129,7 +129,9 @@ export class MigratingGateway {
         acknowledged: (each) => void this.acknowledged.push(each),
       },
     };
-    serveCopyProofs(context, { progress: () => this.replication as ReplicationProgress });
+    serveCopyProofs(context, {
+      progress: () => ({ auditAgeMs: 0, ...this.replication }) as ReplicationProgress,
+    });
     this.requests = new ClientRequests(context, {
       pauses: { pauseOf: (of, key) => this.pauses.pauseOf(of, key) },
       zones: currentZones(this.gateway),

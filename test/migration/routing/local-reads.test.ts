@@ -92,8 +92,11 @@ describe('keys in local-reads', () => {
     expect(await read('&stale')).toBe('copy');
   });
 
-  test("a stale read's age includes the copier's lag, and max_stale holds", async () => {
-    await after(400, { lagMs: 400 });
+  test.each([
+    ["the copier's lag", { lagMs: 400 }],
+    ['the age of the scan for new keys', { lagMs: 0, auditAgeMs: 400 }],
+  ])("a stale read's age includes %s, and max_stale holds", async (_, replication) => {
+    await after(400, replication);
     expect(ageOf(await ask('kv/app/a?stale'))).toBeGreaterThanOrEqual(400);
     expect(await read('&max_stale=300ms')).toBe('consul');
   });
@@ -101,6 +104,7 @@ describe('keys in local-reads', () => {
   test.each([
     ['replication is paused', 2000, { lagMs: Infinity }],
     ['the copy lags', 2000, { lagMs: 2000 }],
+    ['the scan for new keys is late', 2000, { lagMs: 0, auditAgeMs: 2000 }],
     ['the breaker holds deletions', 0, { lagMs: 0, breaker: '60 of 61 keys' }],
     ['a key cannot be copied', 0, { lagMs: 0, uncopied: { count: 1, some: [] } }],
   ])('while %s, Consul serves stale reads too, and waiting ones move there', async (_, ms, replication) => {
