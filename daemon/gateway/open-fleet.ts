@@ -252,6 +252,7 @@ export async function openFleet(parts: FleetParts): Promise<Fleet> {
     machine: running,
     loop,
     port,
+    isCoreBusy: () => core.isBusy,
     services,
     transports,
     serve: (given) => {

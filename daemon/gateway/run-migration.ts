@@ -183,6 +183,7 @@ function gatewayPort(parts: MigrationParts, handlers: Map<string, Handler>): Gat
         bytes: unacked.bytes + queues.write.bytes,
       };
     },
+    isCoreBusy: fleet.isCoreBusy,
     clock: port.clock,
     random: parts.random ?? Math.random,
     log,

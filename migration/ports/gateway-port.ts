@@ -52,6 +52,8 @@ export interface GatewayPort {
   untilSeen(origin: string, seq: number, waitMs: number): Promise<void>;
   /** What other gateways have not acknowledged yet of this gateway's log. */
   readonly backlog: () => { readonly messages: number; readonly bytes: number };
+  /** Whether this gateway's core is full, or was in the last second. */
+  readonly isCoreBusy: () => boolean;
   /** Keeps the body of a response, in a file where memory has no room. */
   readonly keepBody: KeepBody;
   readonly clock: Clock;

@@ -45,6 +45,7 @@ export class ReplicationFixture {
   readonly replication: ConsulReplication;
   members: GatewayMember[] = [{ nodeId: 'gateway-id', nodeName: 'gateway', region: '', alive: true }];
   isRunner = true;
+  isCoreBusy = false;
   /** Whether a dual write of the key is under way. */
   isOpen: (key: string) => boolean = () => false;
   /** Is added to the monotonic clock. */
@@ -182,6 +183,7 @@ export class ReplicationFixture {
       },
       gateways: () => this.members,
       backlog: () => this.unacknowledged,
+      isCoreBusy: () => this.isCoreBusy,
       clock: {
         ...systemClock,
         sleep: (ms, signal) => systemClock.sleep(ms, signal),

@@ -163,7 +163,7 @@ export class SimGateway implements Host {
       ownClock: systemClock,
       now,
     });
-    this.#process = { machine, loop, port, services, clock, onlyCopy };
+    this.#process = { machine, loop, port, isCoreBusy: () => false, services, clock, onlyCopy };
     store.device = {
       flushLater: (end) =>
         this.#at(Math.max(this.#ports.queue.nowMs, this.#busyUntilMs) + this.#ports.flushMs(this), run, end),
