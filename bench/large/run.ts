@@ -45,7 +45,10 @@ function print({ usage, lagsMs, ...figures }: DayFigures): void {
   const cutovers = figures.stages.filter(({ name, isDone }) => isDone && name === 'run -to=cutover');
   const rows = [
     ['a change of health reaches the gateways, p95', p95(lagsMs.health)],
-    ['a new instance; a directly written key, p95', `${p95(lagsMs.instance)}; ${p95(lagsMs.key)}`],
+    [
+      'a new instance; a directly written key at stale reads, p95',
+      `${p95(lagsMs.instance)}; ${p95(lagsMs.key)}`,
+    ],
     ['lag of the slowest part in the report, p99', shown(figures.reportedLagMs, 'ms')],
     ['read from Consul under steady changes', rate(busy)],
     ['read from Consul while nothing changes', rate(idle)],

@@ -235,7 +235,7 @@ class LiveConsulReplication implements ConsulReplication {
     };
   }
 
-  /** The age of the oldest part, or of deletions that are held back. The scan is shown apart, because it only checks the others. */
+  /** The age of the oldest part, or of deletions that are held back. The scan is shown apart, because it is rare in a large store. */
   #lagMs({ parts, breaker }: RuleReplication): number {
     const withheldMs =
       breaker?.isTripped === true ? this.#context.gateway.clock.monoMs() - breaker.withheldSinceMs : 0;

@@ -11,7 +11,6 @@ export class LeafTable {
   readonly #totals = { items: 0, valueBytes: 0, kept: 0, unproved: 0, locks: 0, leftOut: 0 };
   readonly #troubled = new Set<LeafPart>();
   readonly #locked = new Set<LeafPart>();
-  #read = 0;
 
   constructor(rulePrefix: string) {
     this.#prefix = rulePrefix;
@@ -34,11 +33,6 @@ export class LeafTable {
   /** The keys whose lock a session of Consul holds. */
   get locks(): readonly string[] {
     return [...this.#locked].flatMap(({ content }) => content.locks);
-  }
-
-  /** Whether a leaf has had no reading yet. */
-  get hasUnread(): boolean {
-    return this.#read < this.#leaves.length;
   }
 
   /** Whether one leaf covers every key of the rule. */
@@ -85,7 +79,6 @@ export class LeafTable {
     const totals = this.#totals;
     for (const name of ['items', 'valueBytes', 'kept', 'unproved'] as const)
       totals[name] += after[name] - before[name];
-    this.#read += Number(after !== noContent) - Number(before !== noContent);
     totals.locks += after.locks.length - before.locks.length;
     totals.leftOut += leftOutOf(after) - leftOutOf(before);
     if (after.unproved > 0 || after.isFiltered || after.skipped.length > 0) this.#troubled.add(leaf);
