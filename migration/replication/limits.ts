@@ -9,7 +9,7 @@ export interface ReplicationLimits {
   readonly waitMs: number;
   /** The least time between two looks at a part. Several changes within it are read at once. */
   readonly restMs: number;
-  /** The rest of a part that keeps changing, by rules W5 and W6 of the follower. A direct write to that part waits this long. */
+  /** The rest of a part that the gateways' own writes keep waking. A direct write to that part waits this long. */
   readonly ownRestMs: number;
   /** How soon a part is read again after a response that did not show everything. */
   readonly doubtMs: number;

@@ -18,7 +18,7 @@
 //         0 ms      its watch wakes, for the second time within three seconds
 //         75 ms     no gateway has stored a key of the leaf: it was a direct write, and the leaf is read now
 //         925 ms    otherwise the leaf is read now, with all writes since
-// W6. While the gateway's core is busy, a leaf rests in the same way for direct writes too, since clients wait for that core. The
+// W6. While the gateway's core is busy, a leaf rests twice as long, and for direct writes too, since clients wait for that core. The
 //     catalog does not, because its copy serves default reads.
 
 import { Task } from '../../../src/kernel/task.ts';
