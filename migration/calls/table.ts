@@ -310,7 +310,13 @@ export const calls = {
     topic: 'copy-proof',
     request: nothing,
     reply: z.object({
-      rules: z.array(rule.extend({ lagMs: z.number().nonnegative(), hasGaps: z.boolean() })),
+      rules: z.array(
+        rule.extend({
+          lagMs: z.number().nonnegative(),
+          scanAgeMs: z.number().nonnegative(),
+          hasGaps: z.boolean(),
+        }),
+      ),
       heads: z.array(logPosition),
     }),
     limitMs: () => 2000,

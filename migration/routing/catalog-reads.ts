@@ -6,8 +6,9 @@
 // Mechanism: the copy serves a default read, unless
 // - it is too old (copy-age.ts). Consul then serves the read.
 // - it is in doubt: another server of the group may have acknowledged a write (group-peers.ts), or this gateway has forwarded a
-//   response of Consul that is newer than the copy's last proof. The read is then forwarded, and compared with the copy
-//   (same-answer.ts), so that the client keeps this gateway's index if both say the same. Identical reads share that request.
+//   response of Consul that is newer than the copy's last proof, which includes the scan. The read is then forwarded, and compared
+//   with the copy (same-answer.ts), so that the client keeps this gateway's index if both say the same. Identical reads share that
+//   request. The output of checks is not compared, so it can go back until the next scan.
 
 import { Readable } from 'node:stream';
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
@@ -20,32 +21,35 @@ import { readKindOf } from '../report/shadow/answers/question.ts';
 import type { CopyAge } from './copy-age.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { ownReplyOf } from './replies.ts';
-import { hasConsulIndex, isBlocking, isStale, type Routed } from './routed-request.ts';
+import { hasConsulIndex, isBlocking, isStale } from './routed-request.ts';
 import { ownIfSame } from './same-answer.ts';
 import { SharedRounds } from './shared-rounds.ts';
+import type { SourcePass } from './source-pass.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 
-export interface CatalogRead {
+interface CatalogRead {
   readonly asked: RoutedRequest;
   readonly rule: PhaseRule;
-  /** Sends the read to Consul. */
-  readonly forward: () => ProxiedRequest | Reply;
 }
 
 export class CatalogReads {
   readonly #context: PartContext;
   readonly #copy: CopyAge;
   readonly #peers: GroupPeers;
+  readonly #source: SourcePass;
   readonly #observer: SourceReplyObserver;
   /** The comparisons that identical reads share, by `sharedNameOf`. */
   readonly #comparisons: SharedRounds<{ readonly of: CatalogRead; readonly reply: ProxiedReply }>;
   /** The highest index of Consul's catalog that clients have got through this gateway, and when they first got it. */
   #shown = { timeline: 0, index: 0, atMs: -Infinity };
+  /** When a blocking query last got the response of Consul that its client already had, because the copy differed. */
+  #repeatedMs = -Infinity;
 
-  constructor(context: PartContext, copy: CopyAge, peers: GroupPeers) {
+  constructor(context: PartContext, copy: CopyAge, peers: GroupPeers, source: SourcePass) {
     this.#context = context;
     this.#copy = copy;
     this.#peers = peers;
+    this.#source = source;
     this.#observer = new SourceReplyObserver(context);
     this.#comparisons = new SharedRounds(context.gateway.clock);
   }
@@ -53,21 +57,31 @@ export class CatalogReads {
   /** Whether the copy serves a read that is not `?consistent`, perhaps after `checked`. */
   serves(asked: RoutedRequest, rule: PhaseRule): boolean {
     if (isStale(asked)) return this.#copy.servesStale([rule], asked.options.maxStaleMs);
-    // A query with Consul's index would return at once, again and again. One with this gateway's index is checked when it returns.
-    return this.#copy.isCurrent([rule]) && !(hasConsulIndex(asked) && this.#isInDoubt(rule));
+    if (!this.#copy.isCurrent([rule])) return false;
+    // A query is checked when it returns, and one with Consul's index returns at once. If the copy differs, its client would ask in a
+    // loop, so it waits at Consul. It does not always wait there for the scan, since the responses of Consul would renew the doubt.
+    const mayDiffer =
+      this.#copy.followedMs(rule) < this.#shown.atMs || this.#copy.completeMs(rule) < this.#repeatedMs;
+    return !(hasConsulIndex(asked) && (mayDiffer || this.#peers.mayLackWrites));
   }
 
   /** Routes a read that the copy `serves`. Undefined: the copy is not in doubt. */
-  checked(read: CatalogRead): Routed {
-    const { asked, rule } = read;
+  checked(asked: RoutedRequest): ProxiedRequest | undefined {
+    const rule = this.#context.phases.catalog;
+    if (rule?.phase !== 'local-reads') return undefined;
     if (isStale(asked) || isBlocking(asked) || this.#context.proxy === undefined) return undefined;
-    if (!this.#isInDoubt(rule)) return undefined;
+    if (!this.#isBehindShown(rule) && !this.#peers.mayLackWrites) return undefined;
     // Other clients may share the request to Consul, so it goes on when this client leaves.
-    return { kind: 'proxied', reply: this.#serve(read), cancel: () => undefined };
+    return { kind: 'proxied', reply: this.#serve({ asked, rule }), cancel: () => undefined };
   }
 
-  /** To be called with every read of the catalog that Consul serves. */
-  noted<T extends ProxiedRequest | Reply>(passed: T): T {
+  /** Routes a read that Consul serves. The parameters are those of `SourcePass.pass`. */
+  forwarded(
+    asked: RoutedRequest,
+    rules: readonly PhaseRule[],
+    isAtGateway?: () => boolean,
+  ): ProxiedRequest | Reply {
+    const passed = this.#source.pass(asked, rules, isAtGateway, (now) => this.checked(now)?.reply);
     if (passed.kind !== 'proxied') return passed;
     return { ...passed, reply: passed.reply.then((reply) => this.#note(reply)) };
   }
@@ -80,10 +94,6 @@ export class CatalogReads {
     if (index > (timeline === this.#shown.timeline ? this.#shown.index : 0))
       this.#shown = { timeline, index, atMs: gateway.clock.monoMs() };
     return reply;
-  }
-
-  #isInDoubt(rule: PhaseRule): boolean {
-    return this.#isBehindShown(rule) || this.#peers.mayLackWrites;
   }
 
   #isBehindShown(rule: PhaseRule): boolean {
@@ -104,10 +114,10 @@ export class CatalogReads {
     return of === read || reply.body instanceof Uint8Array ? reply : this.#compare(read);
   }
 
-  async #compare({ asked, rule, forward }: CatalogRead): Promise<ProxiedReply> {
+  async #compare({ asked, rule }: CatalogRead): Promise<ProxiedReply> {
     const { gateway, phases } = this.#context;
     const startedMs = gateway.clock.monoMs();
-    const passed = forward();
+    const passed = this.#source.passToCompare(asked, rule);
     if (passed.kind === 'reply') return ownReply(passed);
     const response = await passed.reply;
     // A server that has stalled may get a request before it gets the step. A denial stands, since the token may have lost a permission.
@@ -119,6 +129,8 @@ export class CatalogReads {
     const proved: RoutedRequest = { ...asked, options: { ...asked.options, consistency: 'stale' } };
     const own = await ownIfSame(gateway, asked.request, response, () => ownReplyOf(proved, gateway));
     if (own !== undefined) return own;
+    if (headerOf(response.headers, 'x-consul-index') === asked.request.query.get('index'))
+      this.#repeatedMs = gateway.clock.monoMs();
     if (readKindOf(asked.request, gateway.datacenter) !== undefined)
       this.#observer.follow(asked.request, [rule], startedMs, passed.reply);
     return this.#note(response);

@@ -56,11 +56,9 @@ export class CatalogRouter {
     if (request.method === 'GET') {
       if (hasKnownPermissions(request) && readsGatewayNode(asked, this.#context.gateway)) return undefined;
       if (catalog === undefined) return this.#parts.source.passUnruled(asked);
-      const { source, reads } = this.#parts;
+      const { reads } = this.#parts;
       const isAtGateway = (): boolean => this.#isReadAtGateway(asked);
-      if (!isAtGateway()) return reads.noted(source.pass(asked, [catalog], isAtGateway));
-      if (authorityOf(catalog.phase) === 'here') return undefined;
-      return reads.checked({ asked, rule: catalog, forward: () => source.passUnobserved(asked, [catalog]) });
+      return isAtGateway() ? reads.checked(asked) : reads.forwarded(asked, [catalog], isAtGateway);
     }
     if (movesGatewayNode(asked, this.#context.gateway)) return undefined;
     const own = registration.test(request.path)

@@ -29,11 +29,16 @@ type RuleName = Pick<PhaseRule, 'of' | 'prefix'>;
 interface Proof {
   /** The copy has all that Consul had at this time of the monotonic clock. */
   readonly completeMs: number;
+  /**
+   * As `completeMs`, but without the changes of the catalog that only its scan finds, such as a new passing check. The scan of a
+   * large catalog is always older than `migration.limits.lag`, and must not keep the gateways from serving it.
+   */
+  readonly followedMs: number;
   /** The breaker holds deletions back, or entries cannot be copied. */
   readonly hasGaps: boolean;
 }
 
-const unproved: Proof = { completeMs: -Infinity, hasGaps: false };
+const unproved: Proof = { completeMs: -Infinity, followedMs: -Infinity, hasGaps: false };
 
 /** The copier's side. */
 export function serveCopyProofs(
@@ -44,12 +49,10 @@ export function serveCopyProofs(
     const rules = phases.rules.flatMap(({ of, prefix, phase }) => {
       const progress = isCompared(phase) ? replication.progress(of, prefix) : undefined;
       if (progress === undefined) return [];
-      const { auditAgeMs = Infinity, breaker, uncopied, cause } = progress;
-      // Only the scan finds a key under a new prefix.
-      const lagMs = Math.max(progress.lagMs, of === 'kv' ? auditAgeMs : 0);
-      if (!Number.isFinite(lagMs)) return [];
+      const { lagMs, auditAgeMs: scanAgeMs = Infinity, breaker, uncopied, cause } = progress;
+      if (!Number.isFinite(lagMs + scanAgeMs)) return [];
       const hasGaps = breaker !== undefined || (uncopied?.count ?? 0) > 0 || cause?.kind === 'uncopied';
-      return { of, prefix, lagMs, hasGaps };
+      return { of, prefix, lagMs, scanAgeMs, hasGaps };
     });
     // The copier does not log again what another gateway has relayed.
     const others = new Set(gateway.gateways().map(({ nodeId }) => nodeId));
@@ -99,11 +102,15 @@ export class CopyAge implements CopyOfConsul {
     return this.#proofOf(rule).completeMs;
   }
 
+  followedMs(rule: RuleName): number {
+    return this.#proofOf(rule).followedMs;
+  }
+
   /** Whether the copy of these rules has no gaps, and is younger than `migration.limits.lag`. */
   isCurrent(rules: readonly RuleName[]): boolean {
     return (
       rules.every((rule) => !this.#proofOf(rule).hasGaps) &&
-      this.#ageMs(rules) <= this.#context.settings.lagMsMax
+      this.#ageMs(rules, 'followedMs') <= this.#context.settings.lagMsMax
     );
   }
 
@@ -138,9 +145,9 @@ export class CopyAge implements CopyOfConsul {
     return this.#proofs.get(nameOf(rule)) ?? unproved;
   }
 
-  #ageMs(rules: readonly RuleName[]): number {
+  #ageMs(rules: readonly RuleName[], since: 'completeMs' | 'followedMs' = 'completeMs'): number {
     const nowMs = this.#context.gateway.clock.monoMs();
-    return Math.max(0, ...rules.map((rule) => nowMs - this.completeMs(rule)));
+    return Math.max(0, ...rules.map((rule) => nowMs - this.#proofOf(rule)[since]));
   }
 
   #rulesOf(scopes: readonly ReadScope[]): readonly PhaseRule[] {
@@ -161,7 +168,7 @@ export class CopyAge implements CopyOfConsul {
     for (const name of this.#proofs.keys()) if (!names.has(name)) this.#proofs.delete(name);
     if (compared.length === 0) return Infinity;
     const served = compared.filter(isReadLocally);
-    const isAgeing = !this.isCurrent(served) || this.#ageMs(served) > settings.lagMsMax / 2;
+    const isAgeing = !this.isCurrent(served) || this.#ageMs(served, 'followedMs') > settings.lagMsMax / 2;
     const [, isReachable] = await Promise.all([
       this.#prove().catch(() => undefined),
       !isAgeing || this.#reachConsul(),
@@ -177,11 +184,12 @@ export class CopyAge implements CopyOfConsul {
     const askedMs = gateway.clock.monoMs();
     const { rules, heads } = await ask(gateway, copier.nodeName, calls.copyProof, {});
     await Promise.all(heads.map(({ origin, seq }) => gateway.untilSeen(origin, seq, waitMsMax)));
-    for (const { lagMs, hasGaps, ...rule } of rules)
-      this.#proofs.set(nameOf(rule), {
-        completeMs: Math.max(this.completeMs(rule), askedMs - lagMs),
-        hasGaps,
-      });
+    for (const { lagMs, scanAgeMs, hasGaps, ...rule } of rules) {
+      const completeMs = Math.max(this.completeMs(rule), askedMs - Math.max(lagMs, scanAgeMs));
+      // Only the scan finds a key under a new prefix.
+      const followedMs = rule.of === 'kv' ? completeMs : Math.max(this.followedMs(rule), askedMs - lagMs);
+      this.#proofs.set(nameOf(rule), { completeMs, followedMs, hasGaps });
+    }
   }
 
   async #reachConsul(): Promise<boolean> {

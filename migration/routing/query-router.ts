@@ -52,12 +52,9 @@ export class QueryRouter {
       });
     }
     const isAtGateway = (): boolean => this.#isReadAtGateway(asked);
-    if (isAtGateway()) {
-      if (authorityOf(catalog.phase) === 'here') return undefined;
-      return reads.checked({ asked, rule: catalog, forward: () => source.pass(asked) });
-    }
+    if (isAtGateway()) return reads.checked(asked);
     const isExecution = /\/(execute|explain)$/.test(request.path);
-    const passed = reads.noted(source.pass(asked, [], isExecution ? undefined : isAtGateway));
+    const passed = reads.forwarded(asked, [], isExecution ? undefined : isAtGateway);
     if (passed.kind !== 'proxied' || isBlocking(asked)) return passed;
     return { ...passed, reply: passed.reply.finally(underWay.begin([catalog])) };
   }

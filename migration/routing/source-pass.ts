@@ -11,6 +11,9 @@ import { noSource, ownReplyOf } from './replies.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 
+/** Responds to a query that has waited at Consul, in place of this gateway's own route. Undefined: that route responds. */
+type AfterWait = (asked: RoutedRequest) => Promise<ProxiedReply> | undefined;
+
 /** Forwards requests of clients to Consul. */
 export class SourcePass {
   readonly #context: PartContext;
@@ -65,27 +68,29 @@ export class SourcePass {
     asked: RoutedRequest,
     rules: readonly PhaseRule[] = [],
     isAtGateway?: () => boolean,
+    afterWait?: AfterWait,
   ): ProxiedRequest | Reply {
-    return this.#pass(asked, rules, true, isAtGateway);
+    return this.#pass(asked, rules, false, isAtGateway, afterWait);
   }
 
-  /** For `CatalogReads`, where the client may not get this response. So the report does not count it yet. */
-  passUnobserved(asked: RoutedRequest, rules: readonly PhaseRule[]): ProxiedRequest | Reply {
-    return this.#pass(asked, rules, false);
+  /** For `CatalogReads`. The request does not wait, and the report does not count it yet, since the client may get another response. */
+  passToCompare(asked: RoutedRequest, rule: PhaseRule): ProxiedRequest | Reply {
+    return this.#pass(asked, [rule], true);
   }
 
   #pass(
     asked: RoutedRequest,
     rules: readonly PhaseRule[],
-    isObserved: boolean,
+    isToCompare: boolean,
     isAtGateway?: () => boolean,
+    afterWait?: AfterWait,
   ): ProxiedRequest | Reply {
     const { proxy, gateway } = this.#context;
     const { request } = asked;
     if (proxy === undefined) return noSource(`${request.method} ${request.path}`);
     const gone = new AbortController();
     const cancel = (): void => gone.abort();
-    const plain = upstreamRequest(request, proxy.highestIndexAt(request.path));
+    const plain = upstreamRequest(request, isToCompare ? 0 : proxy.highestIndexAt(request.path));
     const upstream = asked.route.statusShowsHealth ? ({ ...plain, statusShowsHealth: true } as const) : plain;
     const startedMs = gateway.clock.monoMs();
     const near = isTrial(this.#context) ? undefined : nearOwnNode(request, gateway);
@@ -93,22 +98,24 @@ export class SourcePass {
       near === undefined
         ? proxy.pass(upstream, gone.signal)
         : proxy.pass(askedNear(upstream, near), gone.signal).then((reply) => withNodeFirst(reply, near));
-    if (isObserved && request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
+    if (!isToCompare && request.method === 'GET' && rules.some(({ phase }) => isCompared(phase))) {
       this.#observer.follow(request, rules, startedMs, passed);
     }
     // A step does not wait for blocking queries, so they do not count as under way.
     const waits = upstream.blocksMs !== undefined;
     const reply =
       waits && isAtGateway !== undefined
-        ? this.#untilGatewayServes(asked, passed, isAtGateway, cancel)
+        ? this.#untilGatewayServes(asked, passed, isAtGateway, cancel, afterWait)
         : passed.finally(this.#underWay.begin(waits ? [] : rules));
     return { kind: 'proxied', reply, cancel };
   }
 
   /** Serves a read at this gateway after it has waited at Consul. The token is resolved again, because minutes may have passed. */
-  async answerAfterWait(asked: RoutedRequest): Promise<ProxiedReply> {
-    const request = await renewed(asked.request);
-    return ownReplyOf({ ...asked, request }, this.#context.gateway);
+  async answerAfterWait(asked: RoutedRequest, afterWait?: AfterWait): Promise<ProxiedReply> {
+    const now = { ...asked, request: await renewed(asked.request) };
+    return (
+      afterWait?.({ ...now, options: { ...now.options, index: 0 } }) ?? ownReplyOf(now, this.#context.gateway)
+    );
   }
 
   #untilGatewayServes(
@@ -116,12 +123,13 @@ export class SourcePass {
     passed: Promise<ProxiedReply>,
     isAtGateway: () => boolean,
     cancel: () => void,
+    afterWait: AfterWait | undefined,
   ): Promise<ProxiedReply> {
     return new Promise((resolve, reject) => {
       const look = (): void => {
         if (!isAtGateway()) return;
         this.#waits.delete(look);
-        resolve(this.answerAfterWait(asked));
+        resolve(this.answerAfterWait(asked, afterWait));
         cancel();
       };
       this.#waits.add(look);

@@ -9,6 +9,7 @@ import type { Command, CommandOutcome } from '../../src/state/command.ts';
 import type { Store } from '../../src/state/store.ts';
 import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { HttpFixture } from '../compat/http/http-fixture.ts';
+import { isCompared } from '../../src/state/migration/phases.ts';
 import { FakePhases, LiveGateway, partContext, sourceSettings } from '../support/live-gateway.ts';
 import { keepBody } from '../support/keep-body.ts';
 import { noEvidence, WithoutGroups } from '../support/idle-ports.ts';
@@ -145,13 +146,15 @@ export class MigratingGateway {
     return this;
   }
 
-  /** Resolves once the gateway has asked the copier again. */
+  /** Resolves once the gateway has asked the copier again, if it does so in these phases. */
   async proved(): Promise<void> {
+    if (!this.phases.rules.some(({ phase }) => isCompared(phase))) return;
     // The round that is under way may have asked before the call.
     for (let round = 0; round < 2; round++)
       await new Promise<void>((resolve) => {
-        this.requests.interceptor.copy.onChange(resolve);
+        // A change of the phases calls the listeners too, before any round.
         this.phases.set(...this.phases.rules);
+        this.requests.interceptor.copy.onChange(resolve);
       });
   }
 

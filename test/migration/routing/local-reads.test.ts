@@ -164,13 +164,16 @@ describe('the catalog in local-reads', () => {
   const nodes = async (query = ''): Promise<string> =>
     (await ask(`catalog/nodes?${query}`)).text.includes('only-at-consul') ? 'consul' : 'copy';
   let index = 0;
+  let atConsul = '';
+  let takesWaits = false;
   beforeEach(() => {
     index = 50;
+    takesWaits = false;
+    atConsul = '[{"Node":"only-at-consul","Address":"192.0.2.1"}]';
     consul.bend = ({ url }, res) => {
       if (!url.startsWith('/v1/catalog/nodes')) return undefined;
-      res
-        .writeHead(200, { 'X-Consul-Index': index })
-        .end('[{"Node":"only-at-consul","Address":"192.0.2.1"}]');
+      if (!(takesWaits && url.includes(`index=${index}`)))
+        res.writeHead(200, { 'X-Consul-Index': index }).end(atConsul);
       return 'handled';
     };
   });
@@ -203,6 +206,53 @@ describe('the catalog in local-reads', () => {
       'consul',
     ]);
     expect((await watch).text).toContain('only-at-consul');
+  });
+
+  test("a stale read's age includes that of the scan, and max_stale holds", async () => {
+    await after(2000, { lagMs: 0, auditAgeMs: 2000 });
+    expect(ageOf(await ask('catalog/nodes?stale'))).toBeGreaterThanOrEqual(2000);
+    expect([await nodes(), await nodes('stale'), await nodes('max_stale=1h')]).toEqual([
+      'copy',
+      'copy',
+      'copy',
+    ]);
+    expect(await nodes('max_stale=1500ms')).toBe('consul');
+  });
+
+  test('what Consul has shown is not taken back by a copy that has caught up except for its scan', async () => {
+    await after(0, { lagMs: Infinity });
+    await nodes('consistent');
+    await after(2000, { lagMs: 0, auditAgeMs: 60_000 });
+    expect([await nodes(), await nodes('stale')]).toEqual(['consul', 'copy']);
+    await after(0, { lagMs: 0 });
+    expect(await nodes()).toBe('copy');
+  });
+
+  describe('a watch that waits at Consul while the copy catches up except for its scan', () => {
+    const watchAtConsul = async (): Promise<{ readonly watch: Promise<Response> }> => {
+      takesWaits = true;
+      await after(0, { lagMs: Infinity });
+      const watch = ask(`catalog/nodes?index=${(await ask('catalog/nodes?consistent')).index}`);
+      expect(await isWaiting(watch)).toBe(true);
+      await after(0, { lagMs: 0, auditAgeMs: 60_000 });
+      return { watch };
+    };
+
+    test('moves to the copy if that has the same', async () => {
+      atConsul = (await ask('catalog/nodes')).text;
+      const { watch } = await watchAtConsul();
+      expect(Number((await watch).index)).toBe(Number((await ask('catalog/nodes?stale')).index));
+    });
+
+    test('is not shown the older copy, and does not ask in a loop', async () => {
+      const { watch } = await watchAtConsul();
+      expect((await watch).text).toContain('only-at-consul');
+      const next = ask(`catalog/nodes?index=${(await watch).index}`);
+      await migrating.proved();
+      expect(await isWaiting(next)).toBe(true);
+      await after(0, { lagMs: 0 });
+      expect((await next).text).not.toContain('only-at-consul');
+    });
   });
 
   test('reading the same state of Consul again does not keep the copy in doubt', async () => {
