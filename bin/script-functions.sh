@@ -203,12 +203,15 @@ in_batches() {
   done
 }
 
-# soon COMMAND...: repeats it for a minute, until it succeeds. Its last output is in $work/last.
+# soon COMMAND...: repeats it for a minute, until it succeeds. Its last output is in $work/last. The pauses grow, because each
+# attempt logs in and starts a program on a server whose problem may be its load.
 soon() {
-  due=$(($(date +%s) + 60))
+  due=$(($(date +%s) + 60)) next_pause=2
   until "$@" >"$work/last" 2>&1 </dev/null; do
-    [ "$(date +%s)" -lt $due ] || return 1
-    sleep 2
+    time_left=$((due - $(date +%s)))
+    [ $time_left -gt 0 ] || return 1
+    sleep $((next_pause < time_left ? next_pause : time_left))
+    [ $next_pause = 8 ] || next_pause=$((next_pause * 2))
   done
 }
 

@@ -187,6 +187,15 @@ test('a script has at most eight logins under way, and reaches every machine', a
   expect(stdout).toMatch(/^40 1\n/);
 });
 
+test('a script asks a server that keeps naming a problem less and less often, and for one minute', async () => {
+  const { stdout } = await inScript(
+    must(scripts(ways['in place'])[0]),
+    `now=0; date() { echo $now; }; sleep() { now=$((now + $1)); }; status() { printf '%s ' $now >>asked; false; }
+    soon status || cat asked`,
+  );
+  expect(stdout).toMatch(/^0 2 6 14 22 30 38 46 54 60 /);
+});
+
 test('a second run changes only the machines that are not done, and asks about a loss that the first has not shown', async () => {
   // This `on` runs commands here, with /run in the current directory. The first run is interrupted before it shows its loss.
   const lines = `mkdir run; gateways() { :; }
