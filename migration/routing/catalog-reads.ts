@@ -69,10 +69,12 @@ export class CatalogReads {
   checked(asked: RoutedRequest): ProxiedRequest | undefined {
     const rule = this.#context.phases.catalog;
     if (rule?.phase !== 'local-reads') return undefined;
-    if (isStale(asked) || isBlocking(asked) || this.#context.proxy === undefined) return undefined;
+    const waitsHere = isBlocking(asked) && !hasConsulIndex(asked);
+    if (isStale(asked) || waitsHere || this.#context.proxy === undefined) return undefined;
     if (!this.#isBehindShown(rule) && !this.#peers.mayLackWrites) return undefined;
+    const read = { asked: { ...asked, options: { ...asked.options, index: 0 } }, rule };
     // Other clients may share the request to Consul, so it goes on when this client leaves.
-    return { kind: 'proxied', reply: this.#serve({ asked, rule }), cancel: () => undefined };
+    return { kind: 'proxied', reply: this.#serve(read), cancel: () => undefined };
   }
 
   /** Routes a read that Consul serves. The parameters are those of `SourcePass.pass`. */

@@ -241,7 +241,7 @@ describe('the catalog in local-reads', () => {
     test('moves to the copy if that has the same', async () => {
       atConsul = (await ask('catalog/nodes')).text;
       const { watch } = await watchAtConsul();
-      expect(Number((await watch).index)).toBe(Number((await ask('catalog/nodes?stale')).index));
+      expect((await watch).index).toBe((await ask('catalog/nodes?stale')).index);
     });
 
     test('is not shown the older copy, and does not ask in a loop', async () => {
@@ -253,6 +253,18 @@ describe('the catalog in local-reads', () => {
       await after(0, { lagMs: 0 });
       expect((await next).text).not.toContain('only-at-consul');
     });
+  });
+
+  test("a watch with Consul's index that begins while only the scan is late does not ask in a loop", async () => {
+    takesWaits = true;
+    await after(0, { lagMs: Infinity });
+    await nodes('consistent');
+    await after(0, { lagMs: 0, auditAgeMs: 60_000 });
+    expect(await nodes('index=50')).toBe('consul');
+    const next = nodes('index=50');
+    expect(await isWaiting(next)).toBe(true);
+    await after(0, { lagMs: 0 });
+    expect(await next).toBe('copy');
   });
 
   test('reading the same state of Consul again does not keep the copy in doubt', async () => {
