@@ -8,7 +8,7 @@
 // - it is in doubt: another server of the group may have acknowledged a write (group-peers.ts), or this gateway has forwarded a
 //   response of Consul that is newer than the copy's last proof, which includes the scan. The read is then forwarded, and compared
 //   with the copy (same-answer.ts), so that the client keeps this gateway's index if both say the same. Identical reads share that
-//   request. The output of checks is not compared, so it can go back until the next scan.
+//   request. The outputs of checks change too often to be compared, so the copy first takes them from that response.
 
 import { Readable } from 'node:stream';
 import type { ProxiedReply, ProxiedRequest } from '../../compat/http/interceptor.ts';
@@ -18,6 +18,7 @@ import type { Reply } from '../../compat/wire/http.ts';
 import { authorityOf, type PhaseRule } from '../../src/state/migration/phases.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { readKindOf } from '../report/shadow/answers/question.ts';
+import { relayOutputs } from './catalog-relay.ts';
 import type { CopyAge } from './copy-age.ts';
 import type { GroupPeers } from './group-peers.ts';
 import { ownReplyOf } from './replies.ts';
@@ -119,6 +120,7 @@ export class CatalogReads {
   async #compare({ asked, rule }: CatalogRead): Promise<ProxiedReply> {
     const { gateway, phases } = this.#context;
     const startedMs = gateway.clock.monoMs();
+    const timeline = phases.source?.timeline;
     const passed = this.#source.passToCompare(asked, rule);
     if (passed.kind === 'reply') return ownReply(passed);
     const response = await passed.reply;
@@ -129,7 +131,12 @@ export class CatalogReads {
     }
     // Consul's response proves that an equal copy is fresh, so nobody else is asked.
     const proved: RoutedRequest = { ...asked, options: { ...asked.options, consistency: 'stale' } };
-    const own = await ownIfSame(gateway, asked.request, response, () => ownReplyOf(proved, gateway));
+    const own = await ownIfSame(gateway, asked.request, response, async (checks) => {
+      // After a step or a restore of Consul, the indexes of that response no longer tell which version is newer.
+      const isOutdated = phases.catalog?.term !== rule.term || phases.source?.timeline !== timeline;
+      if (isOutdated || !(await relayOutputs(this.#context, checks))) return undefined;
+      return ownReplyOf(proved, gateway);
+    });
     if (own !== undefined) return own;
     if (headerOf(response.headers, 'x-consul-index') === asked.request.query.get('index'))
       this.#repeatedMs = gateway.clock.monoMs();

@@ -21,7 +21,7 @@ import { mirrorDigest } from '../consul/rules/digest.ts';
 /** The entries of a node as records to store at this gateway. Entries that cannot be decoded are left to replication. */
 export function recordsOf(
   name: string,
-  found: SourceNode,
+  found: Pick<SourceNode, 'node' | 'services' | 'checks'>,
   context: { readonly gatewayNodes: NodeNames },
 ): readonly MirrorRecord[] {
   const records: MirrorRecord[] = [];

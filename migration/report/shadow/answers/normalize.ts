@@ -54,6 +54,8 @@ export interface NormalizeContext {
   readonly gatewayNodes: NodeNames;
   /** For responses of a gateway: Consul's ModifyIndex behind the index that the gateway shows for a key. */
   readonly gatewayVersion?: (key: string, shownIndex: number) => number | undefined;
+  /** Gets each check of a list, unless its entry is left out. */
+  readonly onCheck?: (check: JsonObject) => void;
 }
 
 /** Undefined: the body is not what this endpoint returns, but for instance a proxy's error page. */
@@ -203,6 +205,9 @@ function* catalogEntries(
     let id = `${node}/${service}/${check}`;
     while (entries.has(id)) id += '+';
     entries.set(id, catalogEntry(object));
+    const checks = object['Checks'];
+    for (const each of Array.isArray(checks) ? checks : [object])
+      if (isJsonObject(each) && 'CheckID' in each) context.onCheck?.(each);
   });
   if (question.near) leftOut.push([...entries.keys()].join('\n'));
   return isList ? { entries, isOrdered: false, leftOut: leftOut.toSorted().join('\n') } : undefined;
