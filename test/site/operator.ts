@@ -9,11 +9,15 @@ import { isCausedByTheDay } from './diff-verdict.ts';
 import type { Machine, Site } from './site.ts';
 import { Terminal } from './terminal.ts';
 
+const unwanted = /has named a problem for a minute|Forced:|Welcome|Goodbye|\bNaN\b/;
+
 interface Habits {
   /** For `migrate run`. */
   readonly flagsOfRun?: readonly string[];
   /** Further keys of the block `migration` in the gateways' files. */
   readonly migrationKeys?: readonly string[];
+  /** Gets the failure of a script that has done its work, but has printed what it must not. By default it is thrown. */
+  readonly onUnwanted?: (error: Error) => void;
 }
 
 /**
@@ -107,7 +111,13 @@ export class Operator {
       await site.untilWritable(down);
     }
     await again(0, '== Done');
-    assert.doesNotMatch(said, /has named a problem for a minute|Forced:|Welcome|Goodbye|\bNaN\b/);
+    if (unwanted.test(said)) {
+      // `status` begins each problem with "!".
+      const shown = said.split('\n').filter((each) => unwanted.test(each) || each.startsWith('  ! '));
+      const error = new Error(`"${line}" has printed:\n${shown.join('\n')}`);
+      if (this.#habits.onUnwanted === undefined) throw error;
+      this.#habits.onUnwanted(error);
+    }
     for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
     return said;
   }

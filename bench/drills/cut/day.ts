@@ -51,6 +51,8 @@ export class Day {
   readonly #checker: string;
   #bystanders: readonly Bystander[] = [];
   #elected: readonly unknown[] = [];
+  /** These fail their step only after the judge's verdict, and the day goes on. */
+  readonly #unwanted: Error[] = [];
 
   constructor(form: Form, wan: Wan, checker: string, logs: string) {
     [this.form, this.wan, this.#checker] = [form, wan, checker];
@@ -59,7 +61,7 @@ export class Day {
       { installer: form.installer, servers: form.servers, hosts, hasSsh: true, logs },
       wan,
     );
-    this.operator = new Operator(this.site);
+    this.operator = new Operator(this.site, { onUnwanted: (error) => this.#unwanted.push(error) });
   }
 
   /** The leaders run on the first host in us, and the application on the last one. */
@@ -99,7 +101,7 @@ export class Day {
     if (!form.isSmall) this.#bystanders = await this.#startBystanders();
   }
 
-  /** Returns why the clients have lost more than the step has declared. @throws if the step itself fails */
+  /** Returns what the clients have lost beyond the step's declaration, and what its scripts must not print. @throws if the step itself fails */
   async take(step: Step): Promise<unknown> {
     const { clients, operator, form } = this;
     const { seen } = clients;
@@ -115,10 +117,14 @@ export class Day {
     operator.report(
       `The judge made ${rate('requests')} requests a second, ${rate('writes')} of them writes. ${seen.failures.length} have failed.`,
     );
-    const harm = await this.#judge(step, losses).catch((error: unknown) => error);
+    const harm = await this.#judge(step, losses).then(
+      () => operator.report('It has found no loss that the step does not declare.'),
+      (error: unknown) => error,
+    );
     // Later steps change the health of hosts, which is what these programs react to.
     if (step.name === 'finish') this.#stopBystanders();
-    return harm;
+    const errors = [...(harm === undefined ? [] : [harm]), ...this.#unwanted.splice(0)];
+    return errors.length > 1 ? new AggregateError(errors, errors.map(String).join('\n')) : errors[0];
   }
 
   async #judge(step: Step, losses: Losses): Promise<void> {
