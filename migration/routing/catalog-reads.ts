@@ -131,12 +131,12 @@ export class CatalogReads {
     }
     // Consul's response proves that an equal copy is fresh, so nobody else is asked.
     const proved: RoutedRequest = { ...asked, options: { ...asked.options, consistency: 'stale' } };
-    const own = await ownIfSame(gateway, asked.request, response, async (checks) => {
-      // After a step or a restore of Consul, the indexes of that response no longer tell which version is newer.
-      const isOutdated = phases.catalog?.term !== rule.term || phases.source?.timeline !== timeline;
-      if (isOutdated || !(await relayOutputs(this.#context, checks))) return undefined;
-      return ownReplyOf(proved, gateway);
-    });
+    // After a step or a restore of Consul, the indexes of that response no longer tell which version is newer.
+    const isOutdated = (): boolean =>
+      phases.catalog?.term !== rule.term || phases.source?.timeline !== timeline;
+    const own = await ownIfSame(gateway, asked.request, response, async (checks) =>
+      (await relayOutputs(this.#context, checks, isOutdated)) ? ownReplyOf(proved, gateway) : undefined,
+    );
     if (own !== undefined) return own;
     if (headerOf(response.headers, 'x-consul-index') === asked.request.query.get('index'))
       this.#repeatedMs = gateway.clock.monoMs();

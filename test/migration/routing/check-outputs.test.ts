@@ -11,6 +11,7 @@ const base = '/v1/grapevine/migration';
 const paths = ['service/web', 'checks/web', 'node/Web-1', 'state/passing'].map(
   (path) => `/v1/health/${path}`,
 );
+const many = '/v1/health/node/many';
 
 // Replication is paused, as if the next scan were far away. The copy stays younger than `limits.lag`.
 describeRealConsul('the output of a passing check in local-reads', () => {
@@ -33,15 +34,23 @@ describeRealConsul('the output of a passing check in local-reads', () => {
         Definition: { HTTP: 'http://192.0.2.1/', Interval: '10s' },
       },
     });
+  const registerMany = (Output: string): Promise<unknown> =>
+    source.json('/v1/catalog/register', {
+      Node: 'many',
+      Address: '192.0.2.2',
+      Checks: Array.from({ length: 200 }, (_, n) => ({ Name: `check ${n}`, Status: 'passing', Output })),
+    });
   const read = async (path: string): Promise<readonly unknown[]> => {
     const { text, index } = await gateway.get(path);
-    return [/output \d+/.exec(text)?.[0], index > consulIndexMax ? 'gateway' : 'consul'];
+    const output = /"alive".*?(output \d+)/.exec(text)?.[1] ?? /output \d+/.exec(text)?.[0];
+    return [output, index > consulIndexMax ? 'gateway' : 'consul'];
   };
 
   beforeAll(async () => {
     consul = await startRealConsul();
     source = new FleetClient(consul.url);
     await register('output 0');
+    await registerMany('output 0');
     fleet = await FleetProcess.start({
       regions: ['eu'],
       config: { migration: { source: consul.url, limits: { lag: '5m' } } },
@@ -73,6 +82,13 @@ describeRealConsul('the output of a passing check in local-reads', () => {
       for (const each of [path, ...paths]) expect(await read(each)).toEqual([output, 'gateway']);
     },
   );
+
+  test('comes from Consul while many have changed, until reads have brought all of them to the gateway', async () => {
+    await registerMany('output 5');
+    const reads = [await read(`${many}?consistent`), await read(many), await read(many)];
+    expect(reads.map(String)).toEqual(['output 5,consul', 'output 5,consul', 'output 5,gateway']);
+    expect((await gateway.get(many)).text).not.toContain('output 0');
+  });
 
   test('is stored as replication would store it, which finds no difference and no restored Consul', async () => {
     await gateway.json(`${base}/resume`, {});
