@@ -52,7 +52,7 @@ export class Day {
   #bystanders: readonly Bystander[] = [];
   #elected: readonly unknown[] = [];
   /** These fail their step only after the judge's verdict, and the day goes on. */
-  readonly #unwanted: Error[] = [];
+  #unwanted: Error[] = [];
 
   constructor(form: Form, wan: Wan, checker: string, logs: string) {
     [this.form, this.wan, this.#checker] = [form, wan, checker];
@@ -80,6 +80,9 @@ export class Day {
   async start(): Promise<void> {
     const { site, form, gateways } = this;
     await site.start();
+    // On a real server, the gateway's one thread does not wait for those of Consul, or for the operator's commands.
+    for (const { system } of form.isInPlace ? site.servers : [])
+      system.write('etc/systemd/system/grapevine-agent.service.d/own-core.conf', '[Service]\nNice=-10\n');
     gateways.eu = form.isInPlace ? site.servers : await this.#addGateways('eu');
     gateways.us = await this.#addGateways('us');
     // For the step `upgrade`. Packing blocks this process, and the judge with it.
@@ -109,8 +112,9 @@ export class Day {
     operator.report(`--- ${step.name}: ${step.claim}.`);
     const losses = step.mayLose?.(form) ?? {};
     clients.shared.history.indexesMayChange = losses.indexes === true;
+    this.#unwanted = [];
     await step.run(this);
-    if (seen.signal.aborted) return undefined;
+    if (seen.signal.aborted) return this.#unwanted[0];
     await clients.untilServed(60_000);
     const rate = (kind: keyof typeof before): number =>
       Math.round(((seen.sent[kind] - before[kind]) * 1000) / (performance.now() - startMs));
@@ -123,7 +127,7 @@ export class Day {
     );
     // Later steps change the health of hosts, which is what these programs react to.
     if (step.name === 'finish') this.#stopBystanders();
-    const errors = [...(harm === undefined ? [] : [harm]), ...this.#unwanted.splice(0)];
+    const errors = [...(harm === undefined ? [] : [harm]), ...this.#unwanted];
     return errors.length > 1 ? new AggregateError(errors, errors.map(String).join('\n')) : errors[0];
   }
 
