@@ -55,7 +55,7 @@ export interface SessionPairs extends SessionStrategy, MigrationPart<PartsStatus
    * longer has one of them.
    */
   pairHolders(prefix: string): Promise<boolean>;
-  /** How many twins this gateway is ending. */
+  /** How many twins this gateway is ending, or sessions at Consul for its clients. */
   readonly ending: number;
 }
 
@@ -205,8 +205,8 @@ class Pairs implements SessionPairs {
   intercept(request: ApiRequest): ProxiedRequest | undefined {
     if (this.#mode === 'none' || this.#isServedByGateways(request.path)) return undefined;
     const gone = new AbortController();
-    const passed = this.#requests.forward(request, gone.signal);
-    const reply = this.#mode === 'paired' ? this.#paired(request, passed) : passed;
+    const forward = (): Promise<ProxiedReply> => this.#requests.forward(request, gone.signal);
+    const reply = this.#mode === 'paired' ? this.#paired(request, forward) : forward();
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   }
 
@@ -221,15 +221,21 @@ class Pairs implements SessionPairs {
     return this.#mode === 'here' && action !== 'renew';
   }
 
-  async #paired(request: ApiRequest, passed: Promise<ProxiedReply>): Promise<ProxiedReply> {
-    const reply = await passed;
-    const { path, method } = request;
-    if (method !== 'PUT') return reply;
+  async #paired({ path, method }: ApiRequest, forward: () => Promise<ProxiedReply>): Promise<ProxiedReply> {
+    if (method !== 'PUT') return forward();
+    const [, action, name] = /^\/v1\/session\/(renew|destroy)\/(.*)$/.exec(path) ?? [];
+    const id =
+      name === undefined || sessionIdProblem(name) !== undefined ? undefined : canonicalSessionId(name);
+    // A rollback cannot give a lock back to a session that has ended only at Consul. So no write pause may come between its two ends.
+    if (action === 'destroy' && id !== undefined)
+      return this.#asWrite(async () => {
+        const reply = await forward();
+        if (reply.status === 200) await this.#destroy(id);
+        return reply;
+      });
+    const reply = await forward();
     if (path === '/v1/session/create' && reply.status === 200) await this.#created(reply);
-    const [, action, id] = /^\/v1\/session\/(renew|destroy)\/(.*)$/.exec(path) ?? [];
-    if (action === undefined || id === undefined || sessionIdProblem(id) !== undefined) return reply;
-    const isGone = action === 'destroy' ? reply.status === 200 : reply.status === 404;
-    if (isGone) await this.#end([canonicalSessionId(id)]);
+    if (id !== undefined && reply.status === 404) await this.#end([id]);
     return reply;
   }
 
@@ -368,11 +374,14 @@ class Pairs implements SessionPairs {
   }
 
   async #end(ids: readonly string[]): Promise<void> {
-    for (const id of ids) {
-      for (let pause = this.#paused(); pause !== undefined; pause = this.#paused()) await pause;
-      this.ending += 1;
-      await this.#destroy(id).finally(() => (this.ending -= 1));
-    }
+    for (const id of ids) await this.#asWrite(() => this.#destroy(id));
+  }
+
+  /** Begins the work outside a write pause. A pause that begins meanwhile waits for it. */
+  async #asWrite<T>(work: () => Promise<T>): Promise<T> {
+    for (let pause = this.#paused(); pause !== undefined; pause = this.#paused()) await pause;
+    this.ending += 1;
+    return work().finally(() => (this.ending -= 1));
   }
 
   async #destroy(id: string): Promise<void> {

@@ -208,6 +208,34 @@ test('a rollback of many locks waits for the end of a session that Consul has ju
     { ...plan, requestsPerSecondMax: 200 },
   ));
 
+test.each([
+  ['as the write pause begins', 'hold', 'release'],
+  ['as the write pause begins', 'hold', 'delete'],
+  ['in the write pause', 'compare', 'release'],
+  ['in the write pause', 'compare', 'delete'],
+])('a rollback is not aborted by a holder that destroys its session %s (%s, %s)', (_, at, behavior) =>
+  play(
+    async (scene) => {
+      const { migration } = scene.fleet;
+      const clients = clientsOf(scene);
+      const [id, key] = [await clients.session(behavior), `${prefix}job`];
+      await clients.cutOver(id, [key]);
+      migration.links.proxy = () => 100;
+      let response = '';
+      migration.onStage = (__, { stage }) => {
+        if (stage === at) clients.put(`/v1/session/destroy/${id}`, '', (text) => (response = text));
+      };
+      expect(await clients.rollBack()).toMatchObject({ result: 'done' });
+      await scene.pass(2000);
+      const left = behavior === 'delete' ? undefined : '';
+      expect([response.trim(), migration.source.entry(key)?.session]).toEqual(['true', left]);
+      expect(entryAt(scene.owner, key)?.session).toBe(left);
+    },
+    0,
+    plan,
+  ),
+);
+
 test('a rollback that is aborted before its write pause returns all locks to the keeper', () =>
   play(
     async (scene) => {
