@@ -121,8 +121,9 @@ export interface Asker {
 
 export interface ReadHead {
   readonly index: string;
-  /** The server has no leader, or has not heard from it for long. */
-  readonly isBehind: boolean;
+  /** The server says that its data may be many seconds old. */
+  readonly isLate: boolean;
+  readonly lacksLeader: boolean;
   /** Undefined: this server would not say so. */
   readonly isFiltered: boolean | undefined;
 }

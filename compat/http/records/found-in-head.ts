@@ -38,5 +38,5 @@ export function readHeadOf(headers: readonly string[]): ReadHead {
     }
   }
   // Consul names no leader with any streamed result, however healthy it is.
-  return { index, isBehind: isLate || (lacksLeader && !isStreamed), isFiltered };
+  return { index, isLate, lacksLeader: lacksLeader && !isStreamed, isFiltered };
 }

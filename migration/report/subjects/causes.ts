@@ -50,11 +50,17 @@ export class Causes {
     if ((response.fromMs ?? 0) >= slowMs) return 'slow';
     const { head } = asker;
     if (head === undefined && response.kind !== 'dns') return undefined;
-    if (head?.isBehind === true || (response.by === 'gateway' && this.#copy.isLate(asker.key)))
-      return 'behind';
+    if (this.#isBehind(response, asker)) return 'behind';
     if (this.#isSpinning(asker)) return 'at-once';
     const isFiltered = this.#isFiltered(response, asker);
     return isFiltered === undefined ? 'unchecked' : isFiltered ? 'filtered' : undefined;
+  }
+
+  #isBehind({ by }: ResponseCount, { head, key }: Asker): boolean {
+    if (head?.lacksLeader === true || (by === 'gateway' && this.#copy.isLate(key))) return true;
+    // The age of the catalog's copy includes its scan, which takes a minute in a large and healthy fleet.
+    const includesScan = by === 'gateway' && key === undefined && this.#copy.servesCatalog;
+    return head?.isLate === true && !includesScan;
   }
 
   #ofMiss(response: ResponseCount, asker: Asker): Detail | undefined {

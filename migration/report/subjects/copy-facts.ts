@@ -56,6 +56,10 @@ export class CopyFacts {
     return phase !== undefined && phase !== 'passthrough' && phase !== 'mirror';
   }
 
+  get servesCatalog(): boolean {
+    return this.#phases.catalog?.phase === 'local-reads';
+  }
+
   isLate(key: string | undefined): boolean {
     return this.#late.length > 0 && this.#late.some((rule) => rule === this.#ruleOf(key));
   }

@@ -159,6 +159,21 @@ test('a result that Consul has streamed is not behind, although it names no lead
   expect(diff(...reportsOf({}, { headers })).result).toBe('same');
 });
 
+test.each([
+  ['local-reads', '/v1/health/service/web?stale', 'same'],
+  ['local-reads', '/v1/kv/app/a?stale', 'worse'],
+  ['cutover', '/v1/health/service/web?stale', 'worse'],
+] as const)(
+  'in %s, %s with an age of a minute, as the scan of a large catalog has, is %s',
+  (phase, path, result) => {
+    const aged = (fleet: CountingFleet): void => {
+      fleet.phase = phase;
+      fleet.send({ ...billing, path, headers: ['X-Consul-Lastcontact', '60000'] }, 60);
+    };
+    expect(diff(...reportsOf({ path }, aged, phase)).result).toBe(result);
+  },
+);
+
 test('a service that has instances and no healthy one is WORSE, although its client often finds nothing', () => {
   const window = (got: string) => (fleet: CountingFleet) => {
     fleet.send({ ...billing, path: '/v1/health/service/typo', got: 'empty' }, 60);
