@@ -82,7 +82,7 @@ export class Day {
     await site.start();
     // On a real server, the gateway's one thread does not wait for those of Consul, or for the operator's commands.
     for (const { system } of form.isInPlace ? site.servers : [])
-      system.write('etc/systemd/system/grapevine-agent.service.d/own-core.conf', '[Service]\nNice=-10\n');
+      system.write('etc/systemd/system/grapevine-agent.service.d/own-core.conf', '[Service]\nNice=-15\n');
     gateways.eu = form.isInPlace ? site.servers : await this.#addGateways('eu');
     gateways.us = await this.#addGateways('us');
     // For the step `upgrade`. Packing blocks this process, and the judge with it.
