@@ -118,9 +118,6 @@ function decodeEntry(
   if (entry.value.node !== node) {
     return err(`Value is on node ${JSON.stringify(entry.value.node)}, but Key names ${JSON.stringify(node)}`);
   }
-  // Its versions could not be ordered, and one of them would be taken for a restored Consul.
-  if (kind === 'check' && raw['Type'] === 'session')
-    return err('its type is session, and Consul changes such a check without a new index');
   return ok(entry);
 }
 

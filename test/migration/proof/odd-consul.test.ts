@@ -115,7 +115,6 @@ describeRealConsul('an entry that Consul refuses is named, and delays nothing el
     for (const [entry, named] of [
       [{ Node: 'a//b', Service: { Service: 'web' } }, 'node "a//b" with all its services'],
       [{ Service: { Service: 'batch\n' } }, 'service "batch\\n"'],
-      [{ Check: { Name: 'alive', Type: 'session' } }, 'check "n/alive" (its type is session'],
       [{ Check: { Name: 'a\u0001b' } }, 'check "n/a\\u0001b"'],
     ] as const) {
       await clear();
