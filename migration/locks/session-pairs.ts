@@ -205,8 +205,10 @@ class Pairs implements SessionPairs {
   intercept(request: ApiRequest): ProxiedRequest | undefined {
     if (this.#mode === 'none' || this.#isServedByGateways(request.path)) return undefined;
     const gone = new AbortController();
-    const forward = (): Promise<ProxiedReply> => this.#requests.forward(request, gone.signal);
-    const reply = this.#mode === 'paired' ? this.#paired(request, forward) : forward();
+    const reply =
+      this.#mode === 'paired'
+        ? this.#paired(request, gone.signal)
+        : this.#requests.forward(request, gone.signal);
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   }
 
@@ -221,21 +223,27 @@ class Pairs implements SessionPairs {
     return this.#mode === 'here' && action !== 'renew';
   }
 
-  async #paired({ path, method }: ApiRequest, forward: () => Promise<ProxiedReply>): Promise<ProxiedReply> {
-    if (method !== 'PUT') return forward();
+  async #paired(request: ApiRequest, gone: AbortSignal): Promise<ProxiedReply> {
+    const { path, method } = request;
+    if (method !== 'PUT') return this.#requests.forward(request, gone);
     const [, action, name] = /^\/v1\/session\/(renew|destroy)\/(.*)$/.exec(path) ?? [];
     const id =
       name === undefined || sessionIdProblem(name) !== undefined ? undefined : canonicalSessionId(name);
-    // A rollback cannot give a lock back to a session that has ended only at Consul. So no write pause may come between its two ends.
-    if (action === 'destroy' && id !== undefined)
-      return this.#asWrite(async () => {
-        const reply = await forward();
-        if (reply.status === 200) await this.#destroy(id);
-        return reply;
-      });
-    const reply = await forward();
+    if (action === 'destroy' && id !== undefined && this.#twins.ids.has(id))
+      return this.#asWrite(() => this.#destroyOnBothSides(request, id));
+    const reply = await this.#requests.forward(request, gone);
     if (path === '/v1/session/create' && reply.status === 200) await this.#created(reply);
-    if (id !== undefined && reply.status === 404) await this.#end([id]);
+    if (id !== undefined && reply.status === (action === 'destroy' ? 200 : 404)) await this.#end([id]);
+    return reply;
+  }
+
+  /**
+   * A rollback cannot give a lock back to a session that has ended only at Consul, so no write pause may come between the two ends. It goes
+   * on if the client leaves, since a session without a TTL would keep its locks.
+   */
+  async #destroyOnBothSides(request: ApiRequest, id: string): Promise<ProxiedReply> {
+    const reply = await this.#requests.forward(request, new AbortController().signal);
+    if (reply.status === 200) await this.#destroy(id);
     return reply;
   }
 

@@ -35,6 +35,7 @@ describeRealConsul('sessions beside a real Consul', () => {
   let phases: FakePhases;
   let proxy: SourceProxy;
   let pairs: SessionPairs;
+  let pause: Promise<void> | undefined;
   beforeAll(async () => {
     consul = await startRealConsul();
     source = new FleetClient(consul.url);
@@ -62,7 +63,7 @@ describeRealConsul('sessions beside a real Consul', () => {
     });
     const settings = sourceSettings(consul.url);
     proxy = new SourceProxy(gateway, settings);
-    pairs = openSessionPairs(partContext(gateway, phases, settings, {}, proxy));
+    pairs = openSessionPairs(partContext(gateway, phases, settings, {}, proxy), () => pause);
     pairs.start();
   });
   afterEach(async () => {
@@ -130,6 +131,31 @@ describeRealConsul('sessions beside a real Consul', () => {
     expect((await put(`/v1/session/destroy/${id}`)).text).toBe('true');
     expect(twin(id)).toBeUndefined();
     expect(await source.json<unknown[]>(`/v1/session/info/${id}`)).toHaveLength(0);
+  });
+
+  test('a session is destroyed after a write pause, also if its client has left meanwhile', async () => {
+    const id = await created({});
+    const { promise, resolve } = Promise.withResolvers<void>();
+    pause = promise;
+    const { reply, cancel } = must(pairs.intercept(ask('PUT', `/v1/session/destroy/${id}`)));
+    cancel();
+    const during = await source.json<unknown[]>(`/v1/session/info/${id}`);
+    pause = undefined;
+    resolve();
+    await reply;
+    expect([during.length, await source.json(`/v1/session/info/${id}`), twin(id)]).toEqual([
+      1,
+      [],
+      undefined,
+    ]);
+  });
+
+  test('a write pause does not wait for the destruction of an unknown session', async () => {
+    const { reply } = must(
+      pairs.intercept(ask('PUT', '/v1/session/destroy/11111111-2222-3333-4444-555555555555')),
+    );
+    expect(pairs.ending).toBe(0);
+    expect((await reply).status).toBe(200);
   });
 
   test('a session that is made at Consul gets a twin here, which ends with it and frees its lock', async () => {
