@@ -27,6 +27,9 @@ import { ownIfSame } from './same-answer.ts';
 import { SharedRounds } from './shared-rounds.ts';
 import type { SourcePass } from './source-pass.ts';
 import { SourceReplyObserver } from './source-reply-observer.ts';
+import type { WritePauses } from './write-pauses.ts';
+
+type Pauses = Pick<WritePauses, 'pauseOf'>;
 
 interface CatalogRead {
   readonly asked: RoutedRequest;
@@ -38,6 +41,7 @@ export class CatalogReads {
   readonly #copy: CopyAge;
   readonly #peers: GroupPeers;
   readonly #source: SourcePass;
+  readonly #pauses: Pauses;
   readonly #observer: SourceReplyObserver;
   /** The comparisons that identical reads share, by `sharedNameOf`. */
   readonly #comparisons: SharedRounds<{ readonly of: CatalogRead; readonly reply: ProxiedReply }>;
@@ -46,7 +50,8 @@ export class CatalogReads {
   /** When a blocking query last got the response of Consul that its client already had, because the copy differed. */
   #repeatedMs = -Infinity;
 
-  constructor(context: PartContext, copy: CopyAge, peers: GroupPeers, source: SourcePass) {
+  constructor(context: PartContext, copy: CopyAge, peers: GroupPeers, source: SourcePass, pauses: Pauses) {
+    this.#pauses = pauses;
     this.#context = context;
     this.#copy = copy;
     this.#peers = peers;
@@ -131,9 +136,11 @@ export class CatalogReads {
     }
     // Consul's response proves that an equal copy is fresh, so nobody else is asked.
     const proved: RoutedRequest = { ...asked, options: { ...asked.options, consistency: 'stale' } };
-    // After a step or a restore of Consul, the indexes of that response no longer tell which version is newer.
+    // After a step or a restore, that response's indexes no longer tell which version is newer. In a write pause, the log must not grow.
     const isOutdated = (): boolean =>
-      phases.catalog?.term !== rule.term || phases.source?.timeline !== timeline;
+      this.#pauses.pauseOf('catalog', '') !== undefined ||
+      phases.catalog?.term !== rule.term ||
+      phases.source?.timeline !== timeline;
     const own = await ownIfSame(gateway, asked.request, response, async (checks) =>
       (await relayOutputs(this.#context, checks, isOutdated)) ? ownReplyOf(proved, gateway) : undefined,
     );

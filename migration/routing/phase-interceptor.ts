@@ -105,7 +105,7 @@ export class PhaseInterceptor implements Interceptor {
       underWay,
       peers,
       copy,
-      reads: new CatalogReads(context, copy, peers, source),
+      reads: new CatalogReads(context, copy, peers, source, parts.pauses),
     };
     this.keys = new KeyRouter(context, shared);
     this.#catalog = new CatalogRouter(context, shared);
