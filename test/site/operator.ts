@@ -100,9 +100,11 @@ export class Operator {
       said += stdout;
       writeFileSync(join(site.logs, `${line.replaceAll(/\W+/g, '-')}.log`), said);
       // The diff is the script's last step.
-      if (stdout.includes('Stopped: the diff has found') && isCausedByTheDay(stdout))
+      if (!stdout.includes('Stopped: the diff has found'))
+        assert.ok(ended.code === code && stdout.includes(end), `"${line}" has printed:\n${said}`);
+      else if (isCausedByTheDay(stdout))
         this.report(`The operator accepts this: ${/^WORSE: .*/m.exec(stdout)?.[0]}`);
-      else assert.ok(ended.code === code && stdout.includes(end), `"${line}" has printed:\n${said}`);
+      else this.#fail(line, stdout.slice(stdout.lastIndexOf('== Comparing')));
     };
     if (down !== undefined) {
       await again(1, `Stopped: these hosts were left out: ${down.address}`);
@@ -114,11 +116,15 @@ export class Operator {
     if (unwanted.test(said)) {
       // `status` begins each problem with "!".
       const shown = said.split('\n').filter((each) => unwanted.test(each) || each.startsWith('  ! '));
-      const error = new Error(`"${line}" has printed:\n${shown.join('\n')}`);
-      if (this.#habits.onUnwanted === undefined) throw error;
-      this.#habits.onUnwanted(error);
+      this.#fail(line, shown.join('\n'));
     }
     for (const secret of Object.values(site.tokens)) assert.ok(!said.includes(secret), 'a token was printed');
     return said;
+  }
+
+  #fail(line: string, printed: string): void {
+    const error = new Error(`"${line}" has printed:\n${printed}`);
+    if (this.#habits.onUnwanted === undefined) throw error;
+    this.#habits.onUnwanted(error);
   }
 }
