@@ -375,22 +375,28 @@ test.each(['heads', 'step'])(
     }),
 );
 
-test('a key is deleted, not released, if its session asks for that and ends in the write pause of a cutover', () =>
-  play(async (scene) => {
-    const { fleet, owner, other, cutOver } = scene;
-    const { migration } = fleet;
-    const lock = lockOf(scene);
-    const id = await lock.session(other, { Behavior: 'delete' });
-    await lock.acquire(other, id);
-    migration.onStage = (_, { stage }) => {
-      if (stage !== 'fence') return;
-      lock.pauseCopying();
-      migration.links.cut(owner, 300);
-      migration.process(other)?.request('PUT', `/v1/session/destroy/${id}`, '', () => {});
-    };
-    await cutOver();
-    expect(entryAt(owner, key)).toBeUndefined();
-  }));
+test.each(['a gateway', 'Consul'])(
+  'a key is deleted, not released, if its session asks for that and ends at %s in the write pause of a cutover',
+  (side) =>
+    play(async (scene) => {
+      const { fleet, owner, other, cutOver } = scene;
+      const { migration } = fleet;
+      const lock = lockOf(scene);
+      const id = await lock.session(other, { Behavior: 'delete' });
+      await lock.acquire(other, id);
+      migration.onStage = (_, { stage }) => {
+        if (stage !== 'fence') return;
+        lock.pauseCopying();
+        migration.links.cut(owner, 300);
+        if (side === 'Consul') migration.source.ask('PUT', `/v1/session/destroy/${id}`);
+        // Either request tells that gateway of the end.
+        const action = side === 'Consul' ? 'renew' : 'destroy';
+        migration.process(other)?.request('PUT', `/v1/session/${action}/${id}`, '', () => {});
+      };
+      await cutOver();
+      expect(entryAt(owner, key)).toBeUndefined();
+    }),
+);
 
 test("a holder whose gateway hears late of the cutover never reads the keeper's id", () =>
   play(async (scene) => {
