@@ -4,6 +4,7 @@ import { atOnce } from '../../src/kernel/steps.ts';
 import type { JsonObject, JsonValue } from '../../compat/wire/go-json.ts';
 import { compareUtf8 } from '../../src/kernel/utf8-order.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../consul/rules/canonical.ts';
+import { stampOf } from '../consul/rules/check-stamp.ts';
 import { digestCatalog } from '../consul/rules/digest.ts';
 import {
   absenceIndex,
@@ -192,7 +193,8 @@ function itemsOf(run: CopyRun, name: string, reading: NodeReading): NodeItems {
   const add = (kind: CatalogKind, key: string, entry: CatalogEntry): void => {
     const value = canonicalCatalogValue(kind, entry.raw);
     const digest = digestCatalog(kind, value);
-    items[kind].push({ key, stamp: entry.modifyIndex, created: entry.createIndex, value, digest });
+    const stamp = stampOf(entry, reading.checksMeta);
+    items[kind].push({ key, stamp, created: entry.createIndex, value, digest });
   };
   if (reading.node !== null) add('node', name, reading.node);
   for (const [id, entry] of reading.services) {

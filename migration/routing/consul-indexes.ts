@@ -10,6 +10,7 @@ import { readGrants, Zones } from '../../src/state/zones/zones.ts';
 import { ask, serve, type RequestOf } from '../calls/calls.ts';
 import { calls } from '../calls/table.ts';
 import type { PartContext } from '../ports/parts.ts';
+import { modifyIndexesOf } from '../consul/read/modify-indexes.ts';
 import { consulIndexMax } from '../consul/rules/consul-index.ts';
 
 /** A register, and the index that a client has read for it. */
@@ -34,7 +35,9 @@ export class ConsulIndexes {
   translate(request: ApiRequest, command: Command): Promise<ApiRequest> | undefined {
     const conditions = this.#conditions(command);
     if (conditions.every((each) => each === undefined)) return undefined;
-    return this.#lookUp(conditions).then((indexes) => withIndexes(request, command, indexes));
+    return this.#lookUp(conditions)
+      .then((stamps) => modifyIndexesOf(this.#context, command, stamps))
+      .then((indexes) => withIndexes(request, command, indexes));
   }
 
   /** One for each operation. Undefined: it has no index of a gateway. */

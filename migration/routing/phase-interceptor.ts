@@ -94,8 +94,8 @@ export class PhaseInterceptor implements Interceptor {
     const writes = new WriteAdmission(underWay, (asked) => this.#answer(asked));
     this.#source = source;
     this.#sides = { consul: source, respond: (asked, routed) => this.#answer(asked, routed) };
-    this.#sessions = new SessionRouter(context, source, parts.sessions);
     const peers = (this.#peers = new GroupPeers(context));
+    this.#sessions = new SessionRouter(context, source, peers, parts.sessions);
     const copy = (this.copy = new CopyAge(context));
     copy.onChange(() => source.checkWaits());
     const shared = {

@@ -5,6 +5,7 @@ import { isUnregistered } from '../locks/gateway-sessions.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { consulLocks } from './consul-locks.ts';
+import type { GroupPeers } from './group-peers.ts';
 import type { Routed } from './routed-request.ts';
 import type { SourcePass } from './source-pass.ts';
 
@@ -12,10 +13,12 @@ import type { SourcePass } from './source-pass.ts';
 export class SessionRouter {
   readonly #context: PartContext;
   readonly #source: SourcePass;
+  readonly #peers: GroupPeers;
   readonly #sessions: SessionStrategy | undefined;
   readonly #renewals: ForwardedRenewals;
 
-  constructor(context: PartContext, source: SourcePass, sessions: SessionStrategy | undefined) {
+  constructor(context: PartContext, source: SourcePass, peers: GroupPeers, sessions?: SessionStrategy) {
+    this.#peers = peers;
     this.#context = context;
     this.#source = source;
     this.#sessions = sessions;
@@ -29,7 +32,7 @@ export class SessionRouter {
   route(asked: RoutedRequest): Routed {
     const sessions = this.#sessions;
     if (sessions === undefined) return this.#source.passUnruled(asked);
-    const passed = sessions.intercept(asked.request);
+    const passed = sessions.intercept(asked.request, () => this.#peers.announce(undefined));
     passed?.reply.then((reply) => this.#renewals.note(asked.request, reply)).catch(() => undefined);
     if (passed === undefined || asked.request.path !== '/v1/session/create') return passed;
     const ownsAllKeys = (): boolean =>

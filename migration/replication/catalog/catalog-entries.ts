@@ -10,8 +10,10 @@ import { sourceTimelineOf } from '../../../src/state/catalog/own-node-version.ts
 import { Kind, ownNodeTerm } from '../../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
 import type { Row, RowView } from '../../../src/state/store.ts';
+import type { ReadMeta } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../consul/rules/canonical.ts';
+import { isSessionCheck, stampOf } from '../../consul/rules/check-stamp.ts';
 import { mirrorDigest } from '../../consul/rules/digest.ts';
 import { gatewayNodeMeta } from '../../consul/rules/gateway-names.ts';
 import { shownName } from '../../consul/rules/uncopied-keys.ts';
@@ -85,6 +87,26 @@ export function storedOf(row: Row, catalogTerm: number): Stored {
   const deleted = row.value === null;
   const digest = deleted ? '' : rowDigest(kindOf(row), row, mirrorDigest);
   return { key: nameOfRow(row), term, timeline, stamp, deleted, digest, storedAt: 0 };
+}
+
+/**
+ * The item with its version in place of its `ModifyIndex` (check-stamp.ts). A check of type `session` that is stored as it is keeps the
+ * stored version, or each change of another check would store it again.
+ */
+export function versioned(
+  item: CatalogItem,
+  meta: ReadMeta,
+  storedRow: (name: EntryName) => Row | undefined,
+  now: Omit<Version, 'stamp'>,
+): CatalogItem {
+  if (!isSessionCheck(item)) return item;
+  const row = storedRow(nameOfItem(item));
+  const isStored =
+    row?.term === now.term &&
+    row.timeline === now.timeline &&
+    row.stamp >= item.modifyIndex &&
+    storedOf(row, now.term).digest === listedOf(item).digest;
+  return { ...item, modifyIndex: isStored ? row.stamp : stampOf(item, meta) };
 }
 
 export function listedOf(item: CatalogItem): Listed {

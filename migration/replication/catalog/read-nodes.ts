@@ -5,9 +5,17 @@ import type { Row, RowView } from '../../../src/state/store.ts';
 import { inParallel } from '../in-parallel.ts';
 import type { ReplicationDeps } from '../deps.ts';
 import { provenIndex } from '../follow/part.ts';
-import type { CatalogItem, ReplicationReader } from '../reader/replication-reader.ts';
+import type { CatalogItem, CatalogList, ReplicationReader } from '../reader/replication-reader.ts';
 import { agreeOnCatalog, hidesSilently, type CatalogDifference } from '../rules/catalog-decision.ts';
-import { listedOf, nameOfItem, nameOfRow, rowNamed, storedOf, type EntryName } from './catalog-entries.ts';
+import {
+  listedOf,
+  nameOfItem,
+  nameOfRow,
+  rowNamed,
+  storedOf,
+  versioned,
+  type EntryName,
+} from './catalog-entries.ts';
 import { copiedEntries } from './copied-entries.ts';
 import { hiddenRows } from './hidden-entries.ts';
 
@@ -82,6 +90,7 @@ async function readOnce(
     [...earlier.values()].flatMap(({ absent, suspects }) => [...absent, ...suspects]),
   );
   const before = new Map(doubted.map((row) => [nameOfRow(row), row]));
+  const storedRow = (name: EntryName): Row | undefined => before.get(name) ?? rowNamed(view, name);
   const findHidden = async (): Promise<readonly Row[]> =>
     hidesSilently(deps.source())
       ? hiddenRows(
@@ -93,12 +102,12 @@ async function readOnce(
   // Permissions are checked before and after the reading, to show that the token had them during it.
   const hiddenBefore = await findHidden();
   const index = doubted.length === 0 ? null : await catalogIndex(reader, signal);
-  const readings: { node: string; items: readonly CatalogItem[]; isFiltered: boolean }[] = [];
+  const readings: (CatalogList & { node: string })[] = [];
   await inParallel([...earlier.keys()], async (node) => {
     signal.throwIfAborted();
-    const { items, meta } = await reader.node(node);
-    provenIndex(meta, `the node ${node}`);
-    readings.push({ node, items, isFiltered: meta.filtered });
+    const reading = await reader.node(node);
+    provenIndex(reading.meta, `the node ${node}`);
+    readings.push({ ...reading, node });
   });
   const hidden = new Set([...hiddenBefore, ...(await findHidden())].map(nameOfRow));
 
@@ -106,17 +115,25 @@ async function readOnce(
   const copied = copiedEntries(deps.gateway);
   await inParallel(
     readings,
-    async ({ node, items: all, isFiltered }) => {
+    async ({ node, items: all, meta }) => {
       if (!copied.hasNode(node)) return;
       const first = earlier.get(node) ?? nothing;
-      const items = new Map(all.filter(copied.has).map((item) => [nameOfItem(item), item]));
+      const items = new Map(
+        all
+          .filter(copied.has)
+          .map((item) => [nameOfItem(item), versioned(item, meta, storedRow, { term, timeline })]),
+      );
       const rows = new Map<EntryName, Row>();
       for (const row of [...liveRowsOf(view, node), ...rowsNamed([...items.keys()])]) {
         const name = nameOfRow(row);
         rows.set(name, before.get(name) ?? row);
       }
       const stored = [...rows.values()].map((row) => storedOf(row, term));
-      const second = { items: [...items.values()].map(listedOf), index: isFiltered ? null : index, hidden };
+      const second = {
+        items: [...items.values()].map(listedOf),
+        index: meta.filtered ? null : index,
+        hidden,
+      };
       const decision = atOnce(agreeOnCatalog(timeline, term, stored, first, second));
       if (decision.kind === 'fork') {
         await deps.fork(timeline, decision.evidence);

@@ -16,7 +16,7 @@ export type Stored = Version & {
 /** One entry in a response of Consul. */
 export type Listed = {
   readonly key: string;
-  /** Consul's ModifyIndex. */
+  /** Consul's ModifyIndex, but see consul/rules/check-stamp.ts. */
   readonly stamp: number;
   readonly digest: string;
 };

@@ -106,7 +106,7 @@ export function keepsCheckPassing(session: Row, node: string, name: string): boo
 }
 
 /** The twin of Consul's session is on the node of a gateway, and its checks are on the node that it has at Consul. */
-function nodeOfChecks({ node, paired, sourceNode }: NamedSession): string {
+export function nodeOfChecks({ node, paired, sourceNode }: NamedSession): string {
   return paired === true ? (sourceNode ?? node) : node;
 }
 
