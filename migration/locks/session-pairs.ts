@@ -29,7 +29,7 @@ import { movedSession } from './rules/moved-session.ts';
 import { sessionModeOf, type SessionMode } from './rules/session-mode.ts';
 import { GatewaySessions } from './gateway-sessions.ts';
 import { movingFacts } from './moving-facts.ts';
-import { watchingDependents } from './session-dependents.ts';
+import { tellingReaders, type CopyReaders } from './session-dependents.ts';
 import { createdId, SourceSessions, type SourceSession } from './source-sessions.ts';
 import { startTtls, withStoppedTtl } from './ttl-starts.ts';
 import { Twins } from './twins.ts';
@@ -42,11 +42,8 @@ const sessionsPerCommit = 128;
 
 /** Handles requests about sessions while keys are migrated. */
 export interface SessionStrategy {
-  /**
-   * For `/v1/session/*`. Undefined: this gateway's own routes serve the request. While the catalog is in `local-reads`, the reply to a
-   * request that may have changed it waits for `onCatalogChange`.
-   */
-  intercept(request: ApiRequest, onCatalogChange?: () => Promise<void>): ProxiedRequest | undefined;
+  /** For `/v1/session/*`. Undefined: this gateway's own routes serve the request. */
+  intercept(request: ApiRequest, readers?: CopyReaders): ProxiedRequest | undefined;
   /** To be called before a lock is taken at the gateways with a session. Resolves once this gateway has the session, if Consul has it. */
   adopt(id: string): Promise<void>;
 }
@@ -206,18 +203,15 @@ class Pairs implements SessionPairs {
     if (list.kind === 'sessions') await this.#makeTwins(list.sessions, askedAt);
   }
 
-  intercept(request: ApiRequest, onCatalogChange?: () => Promise<void>): ProxiedRequest | undefined {
+  intercept(request: ApiRequest, readers?: CopyReaders): ProxiedRequest | undefined {
     if (this.#mode === 'none' || this.#isServedByGateways(request.path)) return undefined;
     const gone = new AbortController();
     const send = (): Promise<ProxiedReply> =>
       this.#mode === 'paired'
         ? this.#paired(request, gone.signal)
         : this.#requests.forward(request, gone.signal);
-    const { gateway, phases } = this.#context;
-    const reply =
-      phases.catalog?.phase === 'local-reads' && onCatalogChange !== undefined
-        ? watchingDependents({ view: gateway.view, source: this.#forClient }, request, send, onCatalogChange)
-        : send();
+    const sides = { view: this.#context.gateway.view, source: this.#forClient };
+    const reply = readers === undefined ? send() : tellingReaders(sides, request, send, readers);
     return { kind: 'proxied', reply, cancel: () => gone.abort() };
   }
 

@@ -82,7 +82,7 @@ async function copyNode(
   reading: NodeReading,
   stored: StoredByKind,
 ): Promise<LeafEnd> {
-  const first = itemsOf(run, name, reading);
+  const first = itemsOf(run, name, reading, stored);
   const differences = compareAll(run, stored, first);
   let items = first;
   let plan = planOfOneReading(differences);
@@ -90,7 +90,7 @@ async function copyNode(
     const again = await run.options.source.node(name);
     // The node was removed between the two readings. The next run finds that.
     if (again.node === null) return done;
-    items = itemsOf(run, name, again);
+    items = itemsOf(run, name, again, stored);
     const judged = byKind((kind) => without(stored[kind], items.left[kind]));
     const seen = byKind((kind) => ({ items: items.items[kind], index: items.index[kind] }));
     const agreed = atOnce(planOfTwoReadings(run.timeline, 0, judged, differences, seen));
@@ -187,13 +187,15 @@ async function sendUpserts(
   }
 }
 
-function itemsOf(run: CopyRun, name: string, reading: NodeReading): NodeItems {
+function itemsOf(run: CopyRun, name: string, reading: NodeReading, stored: StoredByKind): NodeItems {
+  const isCopy = ({ term, timeline }: Stored): boolean => term === 0 && timeline === run.timeline;
+  const copies = new Map(stored.check.filter(isCopy).map((each) => [each.key, each]));
   const items: Record<CatalogKind, Item[]> = { node: [], service: [], check: [] };
   const left: Record<CatalogKind, Set<string>> = { node: new Set(), service: new Set(), check: new Set() };
   const add = (kind: CatalogKind, key: string, entry: CatalogEntry): void => {
     const value = canonicalCatalogValue(kind, entry.raw);
     const digest = digestCatalog(kind, value);
-    const stamp = stampOf(entry, reading.checksMeta);
+    const stamp = stampOf(entry, reading.checksMeta, copies.get(key));
     items[kind].push({ key, stamp, created: entry.createIndex, value, digest });
   };
   if (reading.node !== null) add('node', name, reading.node);

@@ -8,7 +8,7 @@ import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
 import { serveLocally, type RoutedRequest } from '../../compat/routes/serve-locally.ts';
-import { relayNode, type WriteTimes } from './catalog-relay.ts';
+import { relayInTime, relayMsMax, relayNode, type WriteTimes } from './catalog-relay.ts';
 import {
   aboutGatewayEntry,
   movesGatewayNode,
@@ -26,11 +26,6 @@ import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 
 /** The endpoints that change the catalog; others that are no GET change nothing that is migrated. */
 const registration = /^\/v1\/catalog\/(register|deregister)$/;
-
-/** How long the response to a registration waits until this gateway has stored it, milliseconds. Replication brings it anyway. */
-const relayMsMax = 250;
-/** The same in `local-reads`, where all readers of the catalog would have to ask Consul after an earlier response. */
-const localRelayMsMax = 5000;
 
 export interface CatalogRouterParts {
   readonly pauses: Pick<WritePauses, 'pauseOf'>;
@@ -134,27 +129,12 @@ export class CatalogRouter {
     if (passed.kind !== 'proxied' || !isDual(catalog.phase) || !registration.test(request.path))
       return passed;
     const relayed = passed.reply.then(async (reply) => {
-      if (reply.status === 200)
-        await this.#relayInTime(request, { startedMs, sourceMs: gateway.clock.monoMs() });
+      if (reply.status !== 200) return reply;
+      const stored = this.#relay(request, { startedMs, sourceMs: gateway.clock.monoMs() });
+      await this.#parts.peers.announce(await relayInTime(this.#context, stored));
       return reply;
     });
     return { ...passed, reply: relayed };
-  }
-
-  /**
-   * Stores a client's registration at this gateway after Consul has accepted it. Never rejects, since the client's write has
-   * succeeded.
-   */
-  async #relayInTime(request: ApiRequest, times: WriteTimes): Promise<void> {
-    const { gateway, phases } = this.#context;
-    const waitMs = phases.catalog?.phase === 'local-reads' ? localRelayMsMax : relayMsMax;
-    const relayed = this.#relay(request, times).catch((error: unknown) =>
-      gateway.log.warn(
-        { why: String(error) },
-        'a change of the catalog was not relayed: replication will copy it',
-      ),
-    );
-    await this.#parts.peers.announce((await inTime(gateway.clock, waitMs, relayed)) ?? undefined);
   }
 
   /** Stores at this gateway what Consul holds of the entries that a request changed at Consul. Undefined: it could not. */

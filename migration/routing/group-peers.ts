@@ -99,14 +99,21 @@ export class GroupPeers {
     return (isOutOfTouch || this.#settledStep !== phases.catalog?.step) && gateway.fellowServers().length > 0;
   }
 
+  /** Rules 1 and 5. */
+  get isAnnouncing(): boolean {
+    return (
+      this.#context.phases.catalog?.phase === 'local-reads' || this.#peers.values().some(this.#isTrusting)
+    );
+  }
+
+  readonly #isTrusting = (peer: Peer): boolean =>
+    this.#context.gateway.clock.monoMs() - peer.heardMs < writtenMsMax;
+
   /** Rule 1, also for prepared queries. `stored`: what the write has changed. Undefined: this server lacks it too. */
   async announce(stored: readonly Register[] | undefined): Promise<void> {
-    const { gateway, phases } = this.#context;
-    const nowMs = gateway.clock.monoMs();
-    const isTrusting = ({ heardMs }: Peer): boolean => nowMs - heardMs < writtenMsMax;
-    if (phases.catalog?.phase !== 'local-reads' && !this.#peers.values().some(isTrusting)) return;
+    if (!this.isAnnouncing) return;
     const rows = stored?.flatMap(({ kind, key }) => {
-      const row = gateway.view.get(kind, key);
+      const row = this.#context.gateway.view.get(kind, key);
       return row === undefined ? [] : { kind, key, term: row.term, timeline: row.timeline, stamp: row.stamp };
     });
     const written = { rows: rows ?? null };
@@ -121,7 +128,7 @@ export class GroupPeers {
     // A server that this one does not count among its own may still rely on its replies.
     for (const name of new Set([...fellows, ...this.#peers.keys()])) {
       const peer = this.#peer(name);
-      const isTrusting = gateway.clock.monoMs() - peer.heardMs < writtenMsMax;
+      const isTrusting = this.#isTrusting(peer);
       if (!isTrusting && !fellows.includes(name)) {
         peer.hasMissed = true;
         continue;

@@ -16,13 +16,12 @@ import type { CatalogEntry } from '../consul/read/consul-reader.ts';
 import type { SourceNode } from '../consul/read/read-node.ts';
 import { stringOf } from '../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../consul/rules/canonical.ts';
-import { stampOf } from '../consul/rules/check-stamp.ts';
 import { mirrorDigest } from '../consul/rules/digest.ts';
 
 /** The entries of a node as records to store at this gateway. Entries that cannot be decoded are left to replication. */
 export function recordsOf(
   name: string,
-  found: Pick<SourceNode, 'node' | 'services' | 'checks'> & Partial<SourceNode>,
+  found: Pick<SourceNode, 'node' | 'services' | 'checks'>,
   context: { readonly gatewayNodes: NodeNames },
 ): readonly MirrorRecord[] {
   const records: MirrorRecord[] = [];
@@ -32,7 +31,7 @@ export function recordsOf(
       Kind: kind,
       Key: key,
       Value: value,
-      Stamp: stampOf(entry, found.checksMeta),
+      Stamp: entry.modifyIndex,
       Created: entry.createIndex,
     };
     const decoded = decodeRecord(kind, new GoFields(record, 'MirrorRecord'), {

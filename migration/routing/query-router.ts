@@ -15,6 +15,7 @@ import { catalogTarget } from '../consul/rules/write-target.ts';
 import { hasKnownPermissions, isBlocking, type Routed, isConsistent } from './routed-request.ts';
 import type { RequestsUnderWay } from './under-way.ts';
 import { inTime } from '../../src/kernel/clock.ts';
+import { relayInTime, storeRelayed } from './catalog-relay.ts';
 import type { CatalogRouterParts } from './catalog-router.ts';
 import type { MirrorRecord } from '../../src/state/migration/mirror.ts';
 
@@ -131,34 +132,22 @@ export class QueryRouter {
     return { kind: 'deferred', reply: create() };
   }
 
-  /**
-   * Stores a client's change at this gateway after Consul has accepted it. Never rejects, since the client's write has succeeded.
-   */
+  /** Stores a client's change at this gateway after Consul has accepted it. */
   async #relayInTime(request: ApiRequest, reply: ProxiedReply): Promise<void> {
-    const { gateway } = this.#context;
     const isNew = request.method === 'POST' && reply.body instanceof Uint8Array;
     const given = isNew ? idOfCreated(reply.body) : request.rest;
     if (given === undefined || given === '') return;
-    const relayed = this.#relay(canonicalSessionId(given)).catch((error: unknown) =>
-      gateway.log.warn(
-        { why: String(error) },
-        'a change of a prepared query was not relayed: replication will copy it',
-      ),
-    );
-    await this.#parts.peers.announce((await inTime(gateway.clock, otherSideMsMax, relayed)) ?? undefined);
+    const relayed = this.#relay(canonicalSessionId(given));
+    await this.#parts.peers.announce(await relayInTime(this.#context, relayed, otherSideMsMax));
   }
 
   async #relay(id: string): Promise<readonly MirrorRecord[] | undefined> {
-    const { gateway, phases, consul } = this.#context;
+    const { phases, consul } = this.#context;
     if (phases.source === undefined || consul === undefined) return undefined;
     const { queries, left, meta } = await readSourceQueries(consul.forClient);
     const found = queries.find(({ key }) => key === id);
     const isGone = found === undefined && !left.has(id) && meta.knownLeader && !meta.filtered;
     const record = found === undefined ? isGone && goneQueryRecord(id, meta.index ?? 0) : queryRecord(found);
-    if (record === false) return undefined;
-    const records = [record];
-    const { id: source, timeline } = phases.source;
-    const { kind } = await gateway.propose({ kind: 'mirror-apply', source, timeline, records, cursors: {} });
-    return kind === 'refused' || kind === 'not-owned' ? undefined : records;
+    return record !== false && (await storeRelayed(this.#context, [record])) ? [record] : undefined;
   }
 }

@@ -25,7 +25,7 @@ export const freshnessFaults: readonly PlantedFault[] = [
   {
     name: 'freshness: a registration is not announced',
     file: 'migration/routing/group-peers.ts',
-    change: ["phases.catalog?.phase !== 'local-reads'", 'phases.known'],
+    change: ['if (!this.isAnnouncing) return;', 'if (this.#context.phases.known) return;'],
     caughtBy: ['sim/roaming', 'no fault'],
   },
   {

@@ -9,8 +9,9 @@ import { catalogKey, keySeparator } from '../../../src/state/catalog/key.ts';
 import { sourceTimelineOf } from '../../../src/state/catalog/own-node-version.ts';
 import { Kind, ownNodeTerm } from '../../../src/state/kinds.ts';
 import type { MirrorRecord } from '../../../src/state/migration/mirror.ts';
-import type { Row, RowView } from '../../../src/state/store.ts';
-import type { ReadMeta } from '../../consul/read/consul-reader.ts';
+import type { ReadView, Row, RowView } from '../../../src/state/store.ts';
+import { readGrants, Zones } from '../../../src/state/zones/zones.ts';
+import type { NodeReading, ReadMeta } from '../../consul/read/consul-reader.ts';
 import { stringOf } from '../../consul/read/decode.ts';
 import { canonicalCatalogValue, type CatalogKind } from '../../consul/rules/canonical.ts';
 import { isSessionCheck, stampOf } from '../../consul/rules/check-stamp.ts';
@@ -89,24 +90,35 @@ export function storedOf(row: Row, catalogTerm: number): Stored {
   return { key: nameOfRow(row), term, timeline, stamp, deleted, digest, storedAt: 0 };
 }
 
-/**
- * The item with its version in place of its `ModifyIndex` (check-stamp.ts). A check of type `session` that is stored as it is keeps the
- * stored version, or each change of another check would store it again.
- */
+/** The item with its version in place of its `ModifyIndex` (check-stamp.ts). */
 export function versioned(
   item: CatalogItem,
   meta: ReadMeta,
   storedRow: (name: EntryName) => Row | undefined,
-  now: Omit<Version, 'stamp'>,
+  { term, timeline }: Omit<Version, 'stamp'>,
 ): CatalogItem {
   if (!isSessionCheck(item)) return item;
   const row = storedRow(nameOfItem(item));
-  const isStored =
-    row?.term === now.term &&
-    row.timeline === now.timeline &&
-    row.stamp >= item.modifyIndex &&
-    storedOf(row, now.term).digest === listedOf(item).digest;
-  return { ...item, modifyIndex: isStored ? row.stamp : stampOf(item, meta) };
+  const stored = row && storedOf(row, term);
+  const copy = stored?.term === term && stored.timeline === timeline ? stored : undefined;
+  return { ...item, modifyIndex: stampOf(item, meta, copy) };
+}
+
+/** The same for the checks of a node. */
+export function withVersions(
+  view: ReadView,
+  timeline: number,
+  node: string,
+  found: NodeReading,
+): NodeReading {
+  if (!found.checks.values().some(isSessionCheck)) return found;
+  const now = { term: new Zones(readGrants(view)).lentTerm(Kind.node, '') ?? 0, timeline };
+  const storedRow = (name: EntryName): Row | undefined => rowNamed(view, name);
+  const checks = [...found.checks].map(
+    ([id, entry]) =>
+      [id, versioned({ ...entry, kind: 'check', node, id }, found.checksMeta, storedRow, now)] as const,
+  );
+  return { ...found, checks: new Map(checks) };
 }
 
 export function listedOf(item: CatalogItem): Listed {

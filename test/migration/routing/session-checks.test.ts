@@ -88,7 +88,7 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
     },
   );
 
-  test('such a check is not stored again when another check changes', async () => {
+  test('such a check is not stored again when another check changes, or its service is registered as it was', async () => {
     const indexes = async (): Promise<unknown> =>
       (await gateway.json<Check[]>('/v1/health/node/db-1?stale')).map(({ ModifyIndex }) => ModifyIndex);
     const before = await indexes();
@@ -100,6 +100,9 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
         return isOfGateway(other) && other?.Status === Status;
       });
     }
+    expect(await indexes()).toEqual(before);
+    const Service = { Service: 'db' };
+    await gateway.json('/v1/catalog/register', { Node: 'db-1', SkipNodeUpdate: true, Service });
     expect(await indexes()).toEqual(before);
   });
 
@@ -140,6 +143,9 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
     test("a default read shows what a client's own session has done to a check", async () => {
       const id = await unreplicated(() => create(gateway, 'of-service'));
       expect((await check(gateway, 'of-service'))?.Status).toBe('passing');
+      const next = await unreplicated(() => create(gateway, 'of-service'));
+      expect((await check(gateway, 'of-service', '?stale'))?.Output).toBe(`Session '${next}' in force`);
+      await destroy(gateway, next);
       await unreplicated(() => destroy(gateway, id));
       expect((await check(gateway, 'of-service'))?.Status).toBe('critical');
     });
@@ -151,6 +157,23 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
       await unreplicated(() => destroy(gateway, Session));
       expect(await gateway.json('/v1/query')).toEqual([]);
     });
+
+    test.each([
+      ['register', { SkipNodeUpdate: true, Check: { Name: 'up', Status: 'critical' } }],
+      ['deregister', { CheckID: 'up' }],
+    ])(
+      'a default read lacks the prepared query of a session that ends because the client has sent /v1/catalog/%s',
+      async (action, body) => {
+        const Check = { Name: 'up', Status: 'passing' };
+        await gateway.json('/v1/catalog/register', { Node: 'plain', SkipNodeUpdate: true, Check });
+        const session = { Node: 'plain', NodeChecks: ['up'] };
+        const { ID: Session } = await gateway.json<{ ID: string }>('/v1/session/create', session);
+        const query = JSON.stringify({ Name: 'bound', Session, Service: { Service: 'db' } });
+        expect((await gateway.ask('POST', '/v1/query', query)).status).toBe(200);
+        await unreplicated(() => gateway.json(`/v1/catalog/${action}`, { Node: 'plain', ...body }));
+        expect(await gateway.json('/v1/query')).toEqual([]);
+      },
+    );
 
     test('a session that nothing follows sends no read to Consul', async () => {
       await unreplicated(async () => destroy(gateway, await create(gateway, 'job', 'plain')));
