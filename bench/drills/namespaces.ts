@@ -5,6 +5,9 @@ import { join } from 'node:path';
 import { type CommandResult, runCommand } from '../../test/support/agent-process.ts';
 import { consulBinary } from '../../test/support/real-consul.ts';
 
+/** Ends a drill that hangs. On two cores, the longest one takes about 40 minutes. */
+const minutesMax = 60;
+
 /** Those of the programs that are not on the PATH. */
 export function missing(...programs: readonly string[]): readonly string[] {
   return programs.filter((program) => spawnSync('sh', ['-c', `command -v ${program}`]).status !== 0);
@@ -33,15 +36,20 @@ export async function inNamespaces(
   const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   // The first process of a namespace must reap orphans, and Node does not. Patroni would wait for its stopped PostgreSQL forever.
   const reaper = ['sh', '-c', '"$@"; exit $?', 'sh'];
-  const result = await runCommand(
+  const signal = AbortSignal.timeout(minutesMax * 60_000);
+  const ended = await runCommand(
     'unshare',
     [...namespaces, ...reaper, process.execPath, '--import=tsx', script, ...args, directory],
     {
       env: { CONSUL_BIN: consulBinary(), TMPDIR: scratch },
-      signal: AbortSignal.timeout(30 * 60_000),
+      signal,
       onLine,
     },
   );
+  const why = signal.aborted
+    ? `The drill was stopped, because it had not ended after ${minutesMax} minutes.\n`
+    : '';
+  const result = { ...ended, stderr: ended.stderr + why };
   rmSync(scratch, { recursive: true, force: true, maxRetries: 5 });
   writeFileSync(join(directory, 'drill.log'), result.stdout + result.stderr);
   return result;
