@@ -1,10 +1,12 @@
 import type { Clock } from '../../src/kernel/clock.ts';
 import { Slots } from '../../src/kernel/slots.ts';
+import type { LagMeter } from './lag-meter.ts';
 import type { Throttles } from './throttles.ts';
 
 export interface ClientFirstThrottleOptions {
   readonly clock: Pick<Clock, 'sleep'>;
   readonly throttles: Throttles;
+  readonly lagMeter: LagMeter;
   /** Whether clients' requests to Consul are slow at any gateway. */
   readonly areClientsSlow: () => boolean;
   /** The greatest lag of the rules whose reads the gateways serve; 0 if there are none. */
@@ -31,10 +33,11 @@ export class ClientFirstThrottle {
   /** Resolves when replication may send a request. */
   async beforeRequest(signal: AbortSignal): Promise<void> {
     if (!this.#isDue) return;
-    const { clock, throttles } = this.#options;
+    const { clock, throttles, lagMeter } = this.#options;
     await this.#oneAtATime.run(async () => {
       if (!this.#isDue) return;
       throttles.note("clients' requests to Consul are slow", shownMs);
+      lagMeter.addHeldBack();
       await clock.sleep(gapMs, signal);
     });
   }

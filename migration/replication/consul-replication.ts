@@ -97,6 +97,7 @@ class LiveConsulReplication implements ConsulReplication {
     this.#throttle = new ClientFirstThrottle({
       clock: gateway.clock,
       throttles: this.#throttles,
+      lagMeter: this.#lagMeter,
       areClientsSlow: () => gateway.slowClients?.areAnywhere() === true,
       servedLagMs: () => this.#servedLagMs,
       lagMsMax: () => context.settings.lagMsMax,

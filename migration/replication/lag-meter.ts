@@ -48,6 +48,11 @@ export class LagMeter {
     period.slowestMs = Math.max(period.slowestMs, tookMs);
   }
 
+  /** A request was held back, because Consul responds slowly to clients. */
+  addHeldBack(): void {
+    this.#currentPeriod().limited += 1;
+  }
+
   /** Undefined: nothing stands out. */
   get cause(): LagCause | undefined {
     const periods = [this.#currentPeriod(), this.#before];
@@ -56,7 +61,7 @@ export class LagMeter {
     // A full core delays the reading of every response, so the times below would blame Consul or the link.
     if (this.#before.load >= fullLoad) return 'core';
     if (2 * sum('unanswered') > sum('requests')) return 'link';
-    // The gateway lowers its own bound when Consul limits requests.
+    // The gateway lowers its own bound when Consul limits requests, or is slow for clients.
     if (sum('limited') > 0) return 'consul';
     if (Math.max(...all('longestQueuedMs')) >= slowLinkMs && sum('queuedMs') > sum('tookMs')) return 'bound';
     const fastestMs = Math.min(...all('fastestMs'));

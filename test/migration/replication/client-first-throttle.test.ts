@@ -1,6 +1,7 @@
 import { expect, test } from '@jest/globals';
 import { ClientDelays } from '../../../migration/consul/proxy/client-delays.ts';
 import { ClientFirstThrottle } from '../../../migration/replication/client-first-throttle.ts';
+import { LagMeter } from '../../../migration/replication/lag-meter.ts';
 import { Throttles } from '../../../migration/replication/throttles.ts';
 
 test('comparing stops before replication slows down, and neither for a far Consul or a single stall', () => {
@@ -33,13 +34,17 @@ test.each([
 });
 
 test.each([
-  ['waits for slow clients, and says so', true, 1000, false, 10],
+  ['waits for slow clients, says so, and names Consul as the cause of its lag', true, 1000, false, 10],
   ['does not wait for quick clients', false, 0, false, 0],
   ['does not wait once reads at the gateways near the limit on lag', true, 2000, false, 0],
   ['does not wait during a step', true, 0, true, 0],
 ])('replication %s', async (_, areSlow, lagMs, isStep, expected) => {
   let pauses = 0;
   const throttles = new Throttles(() => 0);
+  const lagMeter = new LagMeter(
+    () => 0,
+    () => 0.3,
+  );
   const throttle = new ClientFirstThrottle({
     clock: {
       sleep: async () => {
@@ -47,6 +52,7 @@ test.each([
       },
     },
     throttles,
+    lagMeter,
     areClientsSlow: () => areSlow,
     servedLagMs: () => lagMs,
     lagMsMax: () => 5000,
@@ -55,4 +61,5 @@ test.each([
     Promise.all(Array.from({ length: 10 }, () => throttle.beforeRequest(new AbortController().signal)));
   await (isStep ? throttle.forStep(send) : send());
   expect([pauses, throttles.list().length]).toEqual([expected, Math.sign(expected)]);
+  expect(lagMeter.cause).toBe(expected > 0 ? 'consul' : undefined);
 });
