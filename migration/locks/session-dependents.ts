@@ -2,6 +2,7 @@
 
 import type { ProxiedReply } from '../../compat/http/interceptor.ts';
 import type { ApiRequest } from '../../compat/wire/http.ts';
+import { inTime } from '../../src/kernel/clock.ts';
 import { checksOfNode, checkValue } from '../../src/state/catalog/catalog.ts';
 import { allPreparedQueries } from '../../src/state/catalog/prepared-queries.ts';
 import { Kind } from '../../src/state/kinds.ts';
@@ -11,51 +12,44 @@ import { canonicalSessionId, sessionIdProblem } from '../../src/state/sessions/i
 import { getSession, nodeOfChecks } from '../../src/state/sessions/sessions.ts';
 import type { ReadView } from '../../src/state/store.ts';
 import { decodeValue, type CheckValue } from '../../src/state/values.ts';
+import type { GatewayPort } from '../ports/gateway-port.ts';
 import { createdId, type SourceSessions } from './source-sessions.ts';
 
-/** The checks of type `session` on a session's node. Both fields are empty for prepared queries, and if Consul does not name the node. */
-export interface Dependents {
-  readonly node: string;
-  readonly checks: readonly string[];
-}
-
-/** Those who serve reads from the copy of the catalog. */
+/** The servers that serve reads from the copy of the catalog. */
 export interface CopyReaders {
   /** Whether they must hear of a change before its client gets the response. */
-  readonly listen: () => boolean;
-  readonly tell: (changed: Dependents) => Promise<void>;
+  readonly isAnnouncing: boolean;
+  announce(stored: undefined): Promise<void>;
 }
 
-const unnamed: Dependents = { node: '', checks: [] };
+/** How long a client waits for Consul to name the node of a session without a twin. After that, the session may have dependents. */
+const lookUpMsMax = 1000;
 
 /** Sends a client's request about sessions to Consul, and tells the readers if it may have changed the catalog. */
 export async function tellingReaders(
-  { view, source }: { readonly view: ReadView; readonly source: SourceSessions },
+  { gateway, source }: { readonly gateway: GatewayPort; readonly source: SourceSessions },
   { method, path }: ApiRequest,
   send: () => Promise<ProxiedReply>,
   readers: CopyReaders,
 ): Promise<ProxiedReply> {
-  const dependentsOf = async (name: string | undefined): Promise<Dependents | undefined> => {
-    if (name === undefined || sessionIdProblem(name) !== undefined) return undefined;
+  const { view, clock } = gateway;
+  const hasDependents = async (name: string | undefined): Promise<boolean> => {
+    if (name === undefined || sessionIdProblem(name) !== undefined) return false;
     const id = canonicalSessionId(name);
-    const twin = getSession(view, id);
-    const list = twin === undefined ? await source.info(id) : undefined;
-    if (list?.kind === 'untrusted') return unnamed;
-    const node = twin === undefined ? (list?.sessions[0]?.node ?? '') : nodeOfChecks(sessionValue(twin));
-    const checks = sessionChecksOf(view, node);
-    if (checks.length > 0) return { node, checks };
-    return [...view.byIndex(Kind.preparedQuery, id)].some(({ value }) => value !== null)
-      ? unnamed
-      : undefined;
+    if ([...view.byIndex(Kind.preparedQuery, id)].some(({ value }) => value !== null)) return true;
+    const node = nodeOfTwin(view, id);
+    if (node !== undefined) return hasSessionCheck(view, node);
+    const list = await inTime(clock, lookUpMsMax, source.info(id));
+    return list?.kind !== 'sessions' || list.sessions.some((session) => hasSessionCheck(view, session.node));
   };
-  const [, action, name] = /^\/v1\/session\/(create$|destroy\/(.*))/.exec(path) ?? [];
+  const [, action, ended] = /^\/v1\/session\/(create$|destroy\/(.*))/.exec(path) ?? [];
   if (method !== 'PUT' || action === undefined) return send();
   // Once a session has ended, nobody knows its node.
-  const ofEnded = name !== undefined && readers.listen() ? await dependentsOf(name) : unnamed;
+  const hadDependents = ended !== undefined && (!readers.isAnnouncing || (await hasDependents(ended)));
   const reply = await send();
-  if (reply.status !== 200 || !readers.listen()) return reply;
-  const changed = name === undefined ? await dependentsOf(createdId(reply.body)) : ofEnded;
-  if (changed !== undefined) await readers.tell(changed);
+  if (reply.status !== 200 || !readers.isAnnouncing) return reply;
+  if (ended === undefined ? await hasDependents(createdId(reply.body)) : hadDependents)
+    await readers.announce(undefined);
   return reply;
 }
 
@@ -64,20 +58,25 @@ export function mayEndDependents(
   view: ReadView,
   node: string,
   written: readonly MirrorRecord[],
-  hasRemovals: boolean,
+  isRemoval: boolean,
 ): boolean {
   const isCritical = ({ kind, value }: MirrorRecord): boolean =>
     kind === Kind.check && value !== null && decodeValue<CheckValue>(value).status === 'critical';
-  const endsSessions = hasRemovals || written.some(isCritical);
+  const mayBeOnNode = (session: string | null): boolean =>
+    session !== null && (nodeOfTwin(view, session) ?? node).toLowerCase() === node.toLowerCase();
   return (
-    endsSessions &&
-    (allPreparedQueries(view).some(({ ix }) => ix !== null) || sessionChecksOf(view, node).length > 0)
+    (isRemoval || written.some(isCritical)) &&
+    (allPreparedQueries(view).some(({ ix }) => mayBeOnNode(ix)) || hasSessionCheck(view, node))
   );
 }
 
-function sessionChecksOf(view: ReadView, node: string): readonly string[] {
-  return [...checksOfNode(view, node)]
-    .filter(({ value }) => value !== null)
-    .map(checkValue)
-    .flatMap(({ type, checkId }) => (type === 'session' ? checkId : []));
+function nodeOfTwin(view: ReadView, id: string): string | undefined {
+  const twin = getSession(view, id);
+  return twin && nodeOfChecks(sessionValue(twin));
+}
+
+function hasSessionCheck(view: ReadView, node: string): boolean {
+  return [...checksOfNode(view, node)].some(
+    (row) => row.value !== null && checkValue(row).type === 'session',
+  );
 }

@@ -210,9 +210,11 @@ class Pairs implements SessionPairs {
       this.#mode === 'paired'
         ? this.#paired(request, gone.signal)
         : this.#requests.forward(request, gone.signal);
-    const sides = { view: this.#context.gateway.view, source: this.#forClient };
+    const sides = { gateway: this.#context.gateway, source: this.#forClient };
     const reply = readers === undefined ? send() : tellingReaders(sides, request, send, readers);
-    return { kind: 'proxied', reply, cancel: () => gone.abort() };
+    // The end of a session goes on if the client leaves, since a session without a TTL would keep its locks.
+    const isEnd = request.path.startsWith('/v1/session/destroy/');
+    return { kind: 'proxied', reply, cancel: () => (isEnd ? undefined : gone.abort()) };
   }
 
   #isServedByGateways(path: string): boolean {
@@ -233,19 +235,16 @@ class Pairs implements SessionPairs {
     const id =
       name === undefined || sessionIdProblem(name) !== undefined ? undefined : canonicalSessionId(name);
     if (action === 'destroy' && id !== undefined && this.#twins.ids.has(id))
-      return this.#asWrite(() => this.#destroyOnBothSides(request, id));
+      return this.#asWrite(() => this.#destroyOnBothSides(request, id, gone));
     const reply = await this.#requests.forward(request, gone);
     if (path === '/v1/session/create' && reply.status === 200) await this.#created(reply);
     if (id !== undefined && reply.status === (action === 'destroy' ? 200 : 404)) await this.#end([id]);
     return reply;
   }
 
-  /**
-   * A rollback cannot give a lock back to a session that has ended only at Consul, so no write pause may come between the two ends. It goes
-   * on if the client leaves, since a session without a TTL would keep its locks.
-   */
-  async #destroyOnBothSides(request: ApiRequest, id: string): Promise<ProxiedReply> {
-    const reply = await this.#requests.forward(request, new AbortController().signal);
+  /** A rollback cannot give a lock back to a session that has ended only at Consul, so no write pause may come between the two ends. */
+  async #destroyOnBothSides(request: ApiRequest, id: string, gone: AbortSignal): Promise<ProxiedReply> {
+    const reply = await this.#requests.forward(request, gone);
     if (reply.status === 200) await this.#destroy(id);
     return reply;
   }

@@ -14,6 +14,7 @@ class Period {
   requests = 0;
   unanswered = 0;
   limited = 0;
+  heldBack = 0;
   queuedMs = 0;
   tookMs = 0;
   longestQueuedMs = 0;
@@ -50,7 +51,7 @@ export class LagMeter {
 
   /** A request was held back, because Consul responds slowly to clients. */
   addHeldBack(): void {
-    this.#currentPeriod().limited += 1;
+    this.#currentPeriod().heldBack += 1;
   }
 
   /** Undefined: nothing stands out. */
@@ -61,12 +62,12 @@ export class LagMeter {
     // A full core delays the reading of every response, so the times below would blame Consul or the link.
     if (this.#before.load >= fullLoad) return 'core';
     if (2 * sum('unanswered') > sum('requests')) return 'link';
-    // The gateway lowers its own bound when Consul limits requests, or is slow for clients.
+    // The gateway lowers its own bound when Consul limits requests.
     if (sum('limited') > 0) return 'consul';
     if (Math.max(...all('longestQueuedMs')) >= slowLinkMs && sum('queuedMs') > sum('tookMs')) return 'bound';
     const fastestMs = Math.min(...all('fastestMs'));
     if (Number.isFinite(fastestMs) && fastestMs >= slowLinkMs) return 'link';
-    return Math.max(...all('slowestMs')) >= slowConsulMs ? 'consul' : undefined;
+    return Math.max(...all('slowestMs')) >= slowConsulMs || sum('heldBack') > 0 ? 'consul' : undefined;
   }
 
   /** Returns the present period. */

@@ -4,6 +4,7 @@ import { GoFields } from '../../compat/wire/go-json.ts';
 import type { ApiRequest, Reply, RouteResult } from '../../compat/wire/http.ts';
 import { decodeJsonBody } from '../../compat/wire/json-body.ts';
 import { authorityOf, isDual, readerOf } from '../../src/state/migration/phases.ts';
+import { mayEndDependents } from '../locks/session-dependents.ts';
 import type { PartContext } from '../ports/parts.ts';
 import { upstreamRequest } from '../../compat/proxy/upstream-request.ts';
 import { catalogTarget } from '../consul/rules/write-target.ts';
@@ -130,8 +131,13 @@ export class CatalogRouter {
       return passed;
     const relayed = passed.reply.then(async (reply) => {
       if (reply.status !== 200) return reply;
-      const stored = this.#relay(request, { startedMs, sourceMs: gateway.clock.monoMs() });
-      await this.#parts.peers.announce(await relayInTime(this.#context, stored));
+      const times = { startedMs, sourceMs: gateway.clock.monoMs() };
+      const stored = await relayInTime(this.#context, this.#relay(request, times));
+      const { peers } = this.#parts;
+      if (!peers.isAnnouncing) return reply;
+      const isRemoval = request.path.endsWith('/deregister');
+      const isPart = stored && mayEndDependents(gateway.view, nodeOf(request), stored, isRemoval);
+      await peers.announce(isPart === true ? undefined : stored);
       return reply;
     });
     return { ...passed, reply: relayed };

@@ -4,7 +4,6 @@ import { ForwardedRenewals } from '../locks/forwarded-renewals.ts';
 import { isUnregistered } from '../locks/gateway-sessions.ts';
 import type { SessionStrategy } from '../locks/session-pairs.ts';
 import type { PartContext } from '../ports/parts.ts';
-import { relayInTime, relayNode } from './catalog-relay.ts';
 import { consulLocks } from './consul-locks.ts';
 import type { GroupPeers } from './group-peers.ts';
 import type { Routed } from './routed-request.ts';
@@ -33,14 +32,7 @@ export class SessionRouter {
   route(asked: RoutedRequest): Routed {
     const sessions = this.#sessions;
     if (sessions === undefined) return this.#source.passUnruled(asked);
-    const passed = sessions.intercept(asked.request, {
-      listen: () => this.#peers.isAnnouncing,
-      tell: async ({ node, checks }) => {
-        // Replication finds another output of a passing check only with its scan.
-        await relayInTime(this.#context, relayNode(this.#context, node, { services: [], checks }, []));
-        await this.#peers.announce(undefined);
-      },
-    });
+    const passed = sessions.intercept(asked.request, this.#peers);
     passed?.reply.then((reply) => this.#renewals.note(asked.request, reply)).catch(() => undefined);
     if (passed === undefined || asked.request.path !== '/v1/session/create') return passed;
     const ownsAllKeys = (): boolean =>

@@ -26,6 +26,8 @@ interface Session {
 export class SessionCheckConsul {
   /** How many requests had `?pretty`, which a gateway never adds by itself. */
   readsOfClients = 0;
+  /** A test may hold a request back. */
+  before: (url: string) => Promise<void> | undefined = () => undefined;
   readonly #url: string;
   readonly #consul: FleetClient;
   /** By the index of a change that a session has made, the `ModifyIndex` that the check keeps. */
@@ -57,6 +59,7 @@ export class SessionCheckConsul {
     const { 'content-length': _, 'transfer-encoding': __, ...headers } = incoming.headers;
     if (url.includes('pretty')) this.readsOfClients += 1;
     const given = await buffer(incoming);
+    await this.before(url);
     const ended = await this.#session(/^\/v1\/session\/destroy\/([^?]+)/.exec(url)?.[1]);
     const sent = request(this.#url + url, { method, headers: { ...headers, 'accept-encoding': 'identity' } });
     outgoing.once('close', () => outgoing.writableFinished || sent.destroy());

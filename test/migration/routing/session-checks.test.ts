@@ -38,6 +38,13 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
     });
   const restores = async (): Promise<number | undefined> =>
     (await gateway.json<StatusBody>(`${base}/status`)).source?.timeline;
+  const asksConsul = async (): Promise<boolean> => {
+    const before = newer.readsOfClients;
+    await gateway.get('/v1/health/node/db-1?pretty');
+    return newer.readsOfClients > before;
+  };
+  const untilCopyServes = (): Promise<unknown> =>
+    fleet.until('the copy serves without asking Consul', async () => !(await asksConsul()));
   const stepToLocalReads = async (kind: string): Promise<void> => {
     for (const phase of ['mirror', 'dual', 'shadow', 'local-reads']) {
       await fleet.until(`${kind} is in ${phase}`, async () => {
@@ -124,17 +131,30 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
     expect([isOfGateway(second), status]).toEqual([true, 409]);
   });
 
+  test('a session is destroyed although its client leaves while Consul is slow to name its node', async () => {
+    const id = await create(gateway, 'leaver', 'plain');
+    const info = (): Promise<readonly object[]> => source.json(`/v1/session/info/${id}`);
+    expect(await info()).toHaveLength(1);
+    const [asked, left] = [Promise.withResolvers<void>(), new AbortController()];
+    newer.before = async (url) => {
+      if (!url.startsWith(`/v1/session/info/${id}?consistent`)) return;
+      asked.resolve();
+      await new Promise(() => undefined);
+    };
+    const sent = gateway.put(`/v1/session/destroy/${id}`, '', left.signal).catch(() => undefined);
+    await asked.promise;
+    left.abort();
+    await sent;
+    await fleet.until('the session has ended', async () => (await info()).length === 0);
+  });
+
   describe.each(['without', 'with'])('%s twins of sessions, and while replication is late', (twins) => {
     beforeAll(() => (twins === 'with' ? stepToLocalReads('kv') : undefined));
 
     /** Runs `change` while the copy serves default reads, and cannot follow Consul. */
     const unreplicated = async <T>(change: () => Promise<T>): Promise<T> => {
       await gateway.json(`${base}/resume`, {});
-      await fleet.until('the copy serves without asking Consul', async () => {
-        const before = newer.readsOfClients;
-        await gateway.get('/v1/health/node/db-1?pretty');
-        return newer.readsOfClients === before;
-      });
+      await untilCopyServes();
       await gateway.json(`${base}/pause`, { reason: 'test' });
       return change();
     };
@@ -144,7 +164,7 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
       const id = await unreplicated(() => create(gateway, 'of-service'));
       expect((await check(gateway, 'of-service'))?.Status).toBe('passing');
       const next = await unreplicated(() => create(gateway, 'of-service'));
-      expect((await check(gateway, 'of-service', '?stale'))?.Output).toBe(`Session '${next}' in force`);
+      expect((await check(gateway, 'of-service'))?.Output).toBe(`Session '${next}' in force`);
       await destroy(gateway, next);
       await unreplicated(() => destroy(gateway, id));
       expect((await check(gateway, 'of-service'))?.Status).toBe('critical');
@@ -177,10 +197,17 @@ describeRealConsul('what follows a session in the catalog, in local-reads', () =
 
     test('a session that nothing follows sends no read to Consul', async () => {
       await unreplicated(async () => destroy(gateway, await create(gateway, 'job', 'plain')));
-      const before = newer.readsOfClients;
-      await gateway.get('/v1/health/node/db-1?pretty');
-      expect(newer.readsOfClients).toBe(before);
+      expect(await asksConsul()).toBe(false);
     });
+  });
+
+  test("a deregistration sends no read to Consul for the prepared query of another node's session", async () => {
+    const Session = await create(gateway, 'querier');
+    const query = JSON.stringify({ Name: 'elsewhere', Session, Service: { Service: 'db' } });
+    expect((await gateway.ask('POST', '/v1/query', query)).status).toBe(200);
+    await untilCopyServes();
+    await gateway.json('/v1/catalog/deregister', { Node: 'plain', CheckID: 'other' });
+    expect(await asksConsul()).toBe(false);
   });
 
   test('a comparison of everything finds no difference and no restored Consul', async () => {
