@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { type CommandResult, runCommand } from '../../test/support/agent-process.ts';
 import { consulBinary } from '../../test/support/real-consul.ts';
 
-/** Ends a drill that hangs. On two cores, the longest one takes about 40 minutes. */
-const minutesMax = 60;
+/** Ends a drill that hangs. */
+const minutesMax = 30;
 
 /** Those of the programs that are not on the PATH. */
 export function missing(...programs: readonly string[]): readonly string[] {
